@@ -18,6 +18,6 @@ async fn main() -> Result<()> {
         producer.send_with(record, report).await;
     }
     // Waits for all records and callbacks.
-    producer.close().await;
+    producer.close().await?;
     Ok(())
 }

@@ -21,6 +21,6 @@ async fn main() -> Result<()> {
         let sent = producer.send(record).await?.await?;
         println!("v{number} is in partition {}", sent.partition.partition);
     }
-    producer.close().await;
+    producer.close().await?;
     Ok(())
 }

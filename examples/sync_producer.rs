@@ -15,6 +15,6 @@ async fn main() -> Result<()> {
         let sent = producer.send(record).await?.await?;
         println!("sent to {} at offset {}", sent.partition, sent.offset.unwrap_or(-1));
     }
-    producer.close().await;
+    producer.close().await?;
     Ok(())
 }

@@ -20,7 +20,7 @@ async fn main() -> Result<()> {
     producer.abort_transaction().await?;
 
     println!("committed 5 records and aborted 5");
-    producer.close().await;
+    producer.close().await?;
     Ok(())
 }
 

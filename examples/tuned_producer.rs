@@ -27,6 +27,6 @@ async fn main() -> Result<()> {
         delivery.await?;
     }
     println!("sent 10000 records");
-    producer.close().await;
+    producer.close().await?;
     Ok(())
 }

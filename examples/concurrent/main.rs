@@ -45,7 +45,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     consumer.close().await?;
     println!("left the group");
     web.await??;
-    producer.shutdown().await;
+    producer.shutdown().await?;
     Ok(())
 }
 

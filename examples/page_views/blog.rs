@@ -29,7 +29,7 @@ pub(crate) async fn serve() -> Outcome {
             }
         });
     }
-    producer.flush().await;
+    producer.flush().await?;
     Ok(())
 }
 

@@ -50,7 +50,7 @@ async fn visit(post: &str, times: u32) -> Outcome {
     for delivery in deliveries {
         delivery.await?;
     }
-    producer.close().await;
+    producer.close().await?;
     println!("{times} views of {post}");
     Ok(())
 }

@@ -274,7 +274,7 @@ async fn write(
             producer.send(Record::to(topic).key(number.to_string()).value(order.clone())).await?,
         );
     }
-    producer.flush().await;
+    producer.flush().await?;
     last.ok_or("no records")?.await?;
     Ok(())
 }

@@ -503,7 +503,7 @@ async fn share_an_object(rig: &Rig, topics: [&str; 2]) {
     for topic in topics {
         drop(producer.send(Record::to(topic).key("anna").value("v")).await.unwrap());
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
     until("the descriptions", || rig.files("kalda/topics/").len() == 2);
     assert_eq!(rig.files(".batches").len(), 1);
 }

@@ -187,6 +187,36 @@ pub(crate) async fn commit_to(
     offsets: &CommittedOffsets,
     topic_id: impl Fn(&TopicPartition) -> Option<Uuid>,
 ) -> Result<()> {
+    let request = OffsetCommitRequest {
+        group_id: group.to_owned(),
+        generation_id_or_member_epoch: committer.generation,
+        member_id: committer.member_id.clone(),
+        group_instance_id: committer.instance_id.clone(),
+        ..Default::default()
+    };
+    send_commit(connection, request, offsets, topic_id).await
+}
+
+/// Commits without a member. A coordinator of Kalda removes the members of the group in the same step.
+pub(crate) async fn seek(
+    connection: &Connection,
+    group: &str,
+    offsets: &CommittedOffsets,
+) -> Result<()> {
+    let request = OffsetCommitRequest {
+        group_id: group.to_owned(),
+        kalda_removes_members: true,
+        ..Default::default()
+    };
+    send_commit(connection, request, offsets, |_| None).await
+}
+
+async fn send_commit(
+    connection: &Connection,
+    mut request: OffsetCommitRequest,
+    offsets: &CommittedOffsets,
+    topic_id: impl Fn(&TopicPartition) -> Option<Uuid>,
+) -> Result<()> {
     let versions = connection.versions().range(ApiKey::OffsetCommit);
     let mut has_ids = versions.is_some_and(|(min, max)| (min..=max).contains(&IDS_SINCE));
     let mut topics: BTreeMap<(&str, Uuid), Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
@@ -206,14 +236,7 @@ pub(crate) async fn commit_to(
         topic_id,
         partitions,
     };
-    let request = OffsetCommitRequest {
-        group_id: group.to_owned(),
-        generation_id_or_member_epoch: committer.generation,
-        member_id: committer.member_id.clone(),
-        group_instance_id: committer.instance_id.clone(),
-        topics: topics.into_iter().map(topic).collect(),
-        ..Default::default()
-    };
+    request.topics = topics.into_iter().map(topic).collect();
     let version =
         if has_ids { IDS_SINCE } else { connection.version::<OffsetCommitRequest>(i16::MAX)? };
     let response = connection.start(&request, version)?.response(connection).await?;

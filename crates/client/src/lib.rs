@@ -43,7 +43,8 @@
 //!   the identity of a cloud.
 //! - Calls repeat what can succeed later, and end after `default.api.timeout.ms` or the time that
 //!   they name. An [`Error`] is final unless [`Error::is_retriable`] says otherwise.
-//! - Every future can be dropped at any time. Dropping a handle ends the tasks that it started.
+//! - Every future can be dropped at any time. Dropping a handle ends the tasks that it started, but a
+//!   [`Producer`] first sends the records that it has accepted.
 //! - A tokio runtime with IO and time must run.
 //!
 //! # Features
@@ -82,6 +83,7 @@ mod environment;
 mod error;
 mod group_offsets;
 mod interceptor;
+mod loss;
 mod metadata;
 mod metrics;
 mod offset_manager;

@@ -221,8 +221,7 @@ impl TransactSession {
             _ => self.settle().await,
         };
         let left = self.consumer.close().await;
-        self.producer.close().await;
-        settled.and(left)
+        settled.and(left).and(self.producer.close().await)
     }
 }
 

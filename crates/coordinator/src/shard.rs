@@ -16,7 +16,7 @@ use crate::consumer::{Change, ConsumerChange, ConsumerGroup, Draft};
 use crate::contract::{Coordinator, coordinator_error};
 use crate::decision::{Context, CoordinatorRecord, Decision, Turn};
 use crate::migration::fence;
-use crate::offsets::{self, Expiry, ExpiryRule, OffsetStore, Outcome};
+use crate::offsets::{self, Expiry, ExpiryRule, OffsetStore, Outcome, RemovedClients};
 use crate::records::{self, ReplayError, Replayed};
 use crate::request::Reply;
 use crate::settings::GroupSettings;
@@ -44,6 +44,8 @@ pub struct GroupShard {
     pub(crate) shares: BTreeMap<String, ShareGroup>,
     /// Streams groups.
     pub(crate) streams: BTreeMap<String, StreamsGroup>,
+    /// Not logged.
+    pub(crate) removed_clients: RemovedClients,
     /// The timer of each group that has a deadline. It may fire early, but never late.
     timers: Timers,
     /// When to check for expired offsets next; `None` until the log is loaded.
@@ -63,6 +65,7 @@ impl GroupShard {
             consumers: BTreeMap::new(),
             shares: BTreeMap::new(),
             streams: BTreeMap::new(),
+            removed_clients: RemovedClients::default(),
             timers: Timers::default(),
             next_sweep_ms: None,
             last_replayed: None,
@@ -456,6 +459,7 @@ impl GroupShard {
     fn sweep(&mut self, cx: &Context<'_>, out: &mut Decision) {
         let interval_ms = self.settings.offsets_retention_check_interval_ms.max(SWEEP_PAUSE_MS);
         self.next_sweep_ms = Some(cx.now_ms + interval_ms);
+        self.removed_clients.forget_old(cx.now_ms);
         for (id, group) in &self.groups {
             let subscribed = |topic: &str| group.is_subscribed_to(topic);
             self.sweep_group(id, group.expiry(), &subscribed, group.is_idle(), cx, out);

@@ -83,7 +83,7 @@ async fn write(client: &Client, topic: Topic) -> bool {
         Ok(delivery) => delivery.await,
         Err(error) => Err(error),
     };
-    producer.close().await;
+    producer.close().await.expect("each delivery was awaited");
     sent.is_ok()
 }
 

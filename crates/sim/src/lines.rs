@@ -63,7 +63,7 @@ impl Workload {
             }
             sleep(Duration::from_millis(chance.between(2, 300))).await;
         }
-        producer.close().await;
+        producer.close().await.expect("each delivery was awaited");
     }
 
     /// Reads continuously, and restarts from the beginning now and then.

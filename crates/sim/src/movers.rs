@@ -53,7 +53,7 @@ impl Workload {
                     break;
                 }
                 if self.phase.get() != Phase::Faults {
-                    return producer.close().await;
+                    return producer.close().await.expect("only a commit fails for a record");
                 }
                 sleep(Duration::from_millis(chance.between(5, 200))).await;
             }

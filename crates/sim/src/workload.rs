@@ -329,7 +329,7 @@ impl Workload {
             let sent = delivery.await.expect("it is acknowledged");
             self.oracle.borrow_mut().on_acknowledged(value, sent.offset);
         }
-        producer.close().await;
+        producer.close().await.expect("each delivery was awaited");
         let producer = producer_of(&self.transactional_client(MOVERS, 0));
         producer.init_transactions().await.expect("the transactional id is available");
         producer.begin_transaction().expect("none is open");
@@ -343,7 +343,7 @@ impl Workload {
         }
         producer.commit_transaction().await.expect("it is committed");
         self.oracle.borrow_mut().on_transaction(values, TransactionOutcome::Committed);
-        producer.close().await;
+        producer.close().await.expect("each delivery was awaited");
     }
 
     /// Reads all committed records; no open transaction may block the reader. Returns the end

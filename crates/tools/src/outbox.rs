@@ -77,7 +77,7 @@ impl Outbox {
 
     /// Waits for all deliveries.
     pub(crate) async fn flush(&self) -> Outcome {
-        self.producer.flush().await;
+        self.producer.flush().await?;
         self.result()
     }
 

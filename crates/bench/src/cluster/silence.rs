@@ -128,7 +128,7 @@ fn work(servers: &str, topic: &str, progress: &Arc<Progress>) -> Outcome<()> {
             producer.send_with(Record::to(topic).value(number.to_string()), on_sent).await;
             tokio::time::sleep(INTERVAL).await;
         }
-        producer.flush().await;
+        producer.flush().await?;
         Outcome::Ok(())
     };
     let consume = async {

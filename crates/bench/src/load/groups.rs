@@ -30,10 +30,9 @@ async fn fill(broker: SocketAddr, topic: &str, records: u64) -> Outcome<()> {
     let producer = Client::builder(&broker.to_string()).build()?.producer()?;
     let value = vec![b'x'; RECORD_LEN];
     for _ in 0..records {
-        // Lost records would show as a reader that does not end.
         let _delivery = producer.send(Record::to(topic).value(value.clone())).await?;
     }
-    producer.close().await;
+    producer.close().await?;
     Ok(())
 }
 

@@ -158,7 +158,7 @@ async fn use_a_fresh_topic(client: &Client, number: u64) {
         seen += consumer.poll(Duration::from_millis(50)).await.unwrap().len();
         assert!(Instant::now() < deadline, "{name}: {seen} of 3 were read");
     }
-    producer.close().await;
+    producer.close().await.unwrap();
     client.admin().delete_topic(&name).await.unwrap();
 }
 

@@ -137,7 +137,7 @@ async fn send(client: &Client, value: &[u8]) {
         let record = Record { partition: Some(at.partition), ..Record::to(BULK) };
         producer.send(record.value(value.to_vec())).await.unwrap().await.unwrap();
     }
-    producer.close().await;
+    producer.close().await.unwrap();
 }
 
 async fn produce(client: &Client, count: usize) {
@@ -146,7 +146,7 @@ async fn produce(client: &Client, count: usize) {
         let record = Record::to(BULK).value(vec![b'x'; RECORD_BYTES]);
         producer.send(record).await.unwrap().await.unwrap();
     }
-    producer.close().await;
+    producer.close().await.unwrap();
 }
 
 /// Sends records until one is not accepted for some seconds.

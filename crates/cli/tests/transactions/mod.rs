@@ -409,7 +409,7 @@ impl Test {
             for partition in 0..mover::PARTITIONS {
                 let record = Record { partition: Some(partition), ..Record::to(mover::TOPIC) };
                 let sent = producer.send(record.value("abandoned")).await.unwrap();
-                producer.flush().await;
+                producer.flush().await.unwrap();
                 sent.await.unwrap();
             }
             (before, ends(&client, mover::TOPIC).await)

@@ -243,6 +243,19 @@ impl Admin {
         .await
     }
 
+    /// As [`alter_group_offsets`](Self::alter_group_offsets), also for a consumer group with members. Kalda removes
+    /// them in the same step. They rejoin, and continue at the committed offsets.
+    ///
+    /// # Errors
+    /// As there. Apache Kafka refuses a group with members with `UNKNOWN_MEMBER_ID`.
+    pub async fn seek_group(&self, group: &str, offsets: &CommittedOffsets) -> Result<()> {
+        self.with_retries("offsetCommit", async || {
+            let (_, connection) = coordinator::reach(&self.cluster, group).await?;
+            group_offsets::seek(&connection, group, offsets).await
+        })
+        .await
+    }
+
     /// Deletes committed offsets and returns the result for each partition.
     ///
     /// # Errors

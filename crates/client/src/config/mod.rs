@@ -398,6 +398,9 @@ pub struct ConsumerConfig {
     pub isolation_level: IsolationLevel,
     /// `auto.offset.reset`.
     pub auto_offset_reset: OffsetReset,
+    /// Whether a consumer that retention has overtaken also skips the records that remain. Unlike Java's, it does so
+    /// only if `auto.offset.reset` is set to `latest`, and not by default.
+    pub skips_after_retention: bool,
     /// `check.crcs`.
     pub check_crcs: bool,
     /// `client.rack`.
@@ -442,6 +445,9 @@ impl ConsumerConfig {
                 "none" => OffsetReset::None,
                 _ => OffsetReset::Latest,
             },
+            skips_after_retention: reader
+                .text("auto.offset.reset", "")
+                .eq_ignore_ascii_case("latest"),
             check_crcs: reader.boolean("check.crcs", true)?,
             client_rack: reader.text("client.rack", ""),
             search: reader.text("kalda.search", ""),

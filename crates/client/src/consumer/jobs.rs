@@ -2,6 +2,7 @@
 //! as an [`Event`] during a poll.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,9 +18,8 @@ use super::records::Fetched;
 use super::replaced::Replacement;
 use super::session::Session;
 use super::truncation::{Check, Checked, Checks};
-use crate::metrics;
 use crate::offsets::{self, Listed, OffsetSpec};
-use crate::{Error, Result};
+use crate::{Error, Result, loss, metrics};
 
 /// The result of a job.
 pub(super) enum Event {
@@ -29,7 +29,7 @@ pub(super) enum Event {
         session: Session,
         outcome: Result<fetcher::Results>,
     },
-    Listed(Listed),
+    Listed(BTreeMap<TopicPartition, OffsetSpec>, Listed),
     Checked(Checked),
     Confirmed(Replacement, Result<()>),
     Refreshed(Result<()>),
@@ -100,7 +100,8 @@ impl Consumer {
         self.is_listing = true;
         let (cluster, isolation) = (Arc::clone(&self.cluster), self.config.isolation_level);
         self.jobs.spawn(boxed(async move {
-            Event::Listed(offsets::list(&cluster, &specs, isolation).await)
+            let listed = offsets::list(&cluster, &specs, isolation).await;
+            Event::Listed(specs, listed)
         }));
     }
 
@@ -187,10 +188,14 @@ impl Consumer {
                 self.is_refreshing = false;
                 self.on_refreshed(outcome);
             }
-            Event::Listed(listed) => {
+            Event::Listed(specs, listed) => {
                 self.is_listing = false;
                 for (partition, outcome) in listed {
-                    self.on_listed(&partition, outcome);
+                    // A seek may have changed the position in the meantime.
+                    let wanted = self.assigned.get(&partition).and_then(|own| own.position.spec());
+                    if wanted == specs.get(&partition).copied() {
+                        self.on_listed(&partition, outcome);
+                    }
                 }
             }
             Event::Checked(checked) => {
@@ -254,15 +259,38 @@ impl Consumer {
             Ok(listed) => listed,
             Err(error) => return self.on_error(error),
         };
-        let Some(assigned) = self.assigned.get_mut(partition) else { return };
-        if assigned.position.spec().is_some() {
-            (assigned.epoch, assigned.valid_in) = (None, None);
-            assigned.position = match listed.offset {
-                Some(offset) => Position::At(offset.0),
-                // No record has this timestamp yet; a new one will.
-                None => Position::Unknown(OffsetSpec::Latest),
-            };
+        let Some(old) = self.assigned.get(partition).map(|assigned| assigned.position) else {
+            return;
+        };
+        let position = match (old, listed.offset) {
+            (Position::OutOfRange(offset), Some(start)) => self.reset(partition, offset..start.0),
+            (_, Some(offset)) => Position::At(offset.0),
+            // No record has this timestamp yet; a new one will.
+            (_, None) => Position::Unknown(OffsetSpec::Latest),
+        };
+        if let Some(assigned) = self.assigned.get_mut(partition) {
+            (assigned.position, assigned.epoch, assigned.valid_in) = (position, None, None);
         }
+    }
+
+    /// Where to continue after a position that is out of range. `missed` goes from there to the start of the log.
+    fn reset(&self, partition: &TopicPartition, missed: Range<i64>) -> Position {
+        let Range { start: offset, end: log_start } = missed;
+        if missed.is_empty() {
+            tracing::info!(
+                "offset {offset} of {partition} is out of range; applying auto.offset.reset"
+            );
+            return Position::Unknown(self.reset_spec().unwrap_or(OffsetSpec::Latest));
+        }
+        let (position, next) = match self.config.skips_after_retention {
+            true => (Position::Unknown(OffsetSpec::Latest), "the end, as auto.offset.reset says"),
+            false => (Position::At(log_start), "the first record that remains"),
+        };
+        loss::report(format_args!(
+            "offsets {offset} to {} of {partition} were deleted before this consumer read them; continuing at {next}",
+            log_start - 1
+        ));
+        position
     }
 
     fn on_fetched(&mut self, fetch: &Fetch, results: fetcher::Results) {
@@ -316,12 +344,9 @@ impl Consumer {
 
     fn on_out_of_range(&mut self, partition: &TopicPartition, offset: i64) {
         match self.reset_spec() {
-            Some(spec) => {
-                tracing::info!(
-                    "offset {offset} of {partition} is out of range; applying auto.offset.reset"
-                );
+            Some(_) => {
                 if let Some(assigned) = self.assigned.get_mut(partition) {
-                    assigned.position = Position::Unknown(spec);
+                    assigned.position = Position::OutOfRange(offset);
                 }
             }
             None => {

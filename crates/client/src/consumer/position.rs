@@ -11,6 +11,8 @@ use crate::offsets::OffsetSpec;
 pub(super) enum Position {
     /// Not known yet; ListOffsets must look it up.
     Unknown(OffsetSpec),
+    /// This offset is not in the log. ListOffsets must tell whether it is before the start or beyond the end.
+    OutOfRange(i64),
     /// This offset.
     At(i64),
 }
@@ -20,7 +22,7 @@ impl Position {
     pub(super) fn offset(self) -> Option<i64> {
         match self {
             Self::At(offset) => Some(offset),
-            Self::Unknown(_) => None,
+            Self::Unknown(_) | Self::OutOfRange(_) => None,
         }
     }
 
@@ -28,6 +30,7 @@ impl Position {
     pub(super) fn spec(self) -> Option<OffsetSpec> {
         match self {
             Self::Unknown(spec) => Some(spec),
+            Self::OutOfRange(_) => Some(OffsetSpec::Earliest),
             Self::At(_) => None,
         }
     }

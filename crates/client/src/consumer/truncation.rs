@@ -89,7 +89,7 @@ impl Consumer {
         };
         let from = match assigned.position {
             Position::At(offset) => format!("offset {offset}"),
-            Position::Unknown(_) => "the offset that auto.offset.reset names".to_owned(),
+            _ => "the offset that auto.offset.reset names".to_owned(),
         };
         tracing::warn!(
             "the log of {partition} lost records before offset {offset}, which were read already; continuing at {from}"

@@ -2,11 +2,12 @@
 //! leaders.
 //!
 //! [`Producer::send`] waits for metadata and buffer memory, but not for the broker's response; that
-//! is the [`Delivery`] it returns. Dropping the producer aborts the task; [`Producer::close`] lets
-//! it finish.
+//! is the [`Delivery`] it returns. When the producer is dropped, the task sends the remaining
+//! records and ends. [`Producer::close`] waits for that.
 
 mod accumulator;
 mod batch;
+mod delivery;
 mod partitioner;
 mod reply;
 mod sender;
@@ -14,10 +15,7 @@ mod topics;
 mod transaction;
 
 use std::fmt;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,7 +24,7 @@ use kalda_model::{BrokerId, TopicPartition, Uuid};
 use kalda_net::task::spawn;
 use kalda_records::{BATCH_OVERHEAD, BatchBuilder};
 use parking_lot::Mutex;
-use tokio::sync::{Mutex as AsyncMutex, Notify, oneshot};
+use tokio::sync::{Mutex as AsyncMutex, Notify};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
@@ -38,6 +36,7 @@ use crate::metrics::{self, Metrics, Statistics};
 use crate::{Environment, Error, Result};
 
 use accumulator::{Accumulator, Appended, Limits};
+use delivery::{Promise, Unseen};
 use partitioner::{Batches, DefaultPartitioner, RoundRobinPartitioner, Weights};
 use reply::{Callback, Reply};
 use sender::Sender;
@@ -45,6 +44,7 @@ use topics::Searches;
 use transaction::Calls;
 use transaction::coordinator::Coordinator;
 
+pub use delivery::Delivery;
 pub use partitioner::{Partitioner, murmur2, partition_of_key};
 
 /// A record to send.
@@ -132,25 +132,6 @@ pub struct RecordMetadata {
     pub offset: Option<i64>,
     /// Its timestamp: the producer's, or the broker's if the topic uses `LogAppendTime`.
     pub timestamp: i64,
-}
-
-/// The result of sending one record, as a future.
-#[must_use = "the broker may refuse the record"]
-pub struct Delivery(oneshot::Receiver<Result<RecordMetadata>>);
-
-impl Future for Delivery {
-    type Output = Result<RecordMetadata>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let result = Pin::new(&mut self.0).poll(context);
-        result.map(|result| result.unwrap_or(Err(Error::Closed)))
-    }
-}
-
-impl fmt::Debug for Delivery {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Delivery")
-    }
 }
 
 /// What producer and sender share.
@@ -258,6 +239,8 @@ pub struct Producer {
     clock: Arc<dyn Clock>,
     calls: Calls,
     searches: Searches,
+    /// `None` with a transactional id, because the commit fails if a record does.
+    unseen: Option<Arc<Unseen>>,
     /// The background task, until it has ended.
     sender: AsyncMutex<Option<JoinHandle<()>>>,
 }
@@ -270,8 +253,10 @@ impl fmt::Debug for Producer {
 
 impl Drop for Producer {
     fn drop(&mut self) {
-        if let Some(sender) = self.sender.get_mut() {
-            sender.abort();
+        match self.sender.get_mut() {
+            // Nobody can commit its records any more.
+            Some(sender) if self.shared.coordinator.is_some() => sender.abort(),
+            _ => self.begin_closing(),
         }
     }
 }
@@ -306,6 +291,7 @@ impl Producer {
         let default_partitioner = DefaultPartitioner::new(&config, rng);
         let sender = AsyncMutex::new(Some(spawn(sender.run())));
         Self {
+            unseen: shared.coordinator.is_none().then(Arc::default),
             config,
             cluster,
             shared,
@@ -325,14 +311,14 @@ impl Producer {
     /// The topic does not exist, the record is too large, or there is no free buffer memory in
     /// time.
     pub async fn send(&self, mut record: Record) -> Result<Delivery> {
-        let (sender, delivery) = oneshot::channel();
-        let reply = match self.cluster.interceptors.0.is_empty() {
-            true => Reply::Future(sender),
-            // The caller may have dropped the delivery.
-            false => Reply::Callback(self.intercepted(|sent| drop(sender.send(sent)))),
-        };
-        self.enqueue(&mut record, &mut Some(reply)).await?;
-        Ok(Delivery(delivery))
+        let (mut promise, delivery) = Promise::new(self.unseen.clone());
+        // Dropped before `delivery`, which then takes the failure of a record that was never queued.
+        let mut reply = Some(match self.cluster.interceptors.0.is_empty() {
+            true => Reply::Future(promise),
+            false => Reply::Callback(self.intercepted(move |sent| promise.keep(sent))),
+        });
+        self.enqueue(&mut record, &mut reply).await?;
+        Ok(delivery.queued())
     }
 
     /// As [`send`](Self::send), and calls `callback` with the result or any error, exactly once.
@@ -508,8 +494,26 @@ impl Producer {
     }
 
     /// Sends all waiting batches without lingering. Returns when all records that were sent before
-    /// have completed; their deliveries hold the errors.
-    pub async fn flush(&self) {
+    /// have completed.
+    ///
+    /// # Errors
+    /// A record has failed since the last flush, and its [`Delivery`] was dropped. Callbacks and the other deliveries
+    /// get their own errors. In a transaction, the commit fails instead.
+    pub async fn flush(&self) -> Result<()> {
+        self.complete_batches().await;
+        self.take_unseen()
+    }
+
+    fn take_unseen(&self) -> Result<()> {
+        self.unseen.as_deref().map_or(Ok(()), Unseen::take)
+    }
+
+    fn begin_closing(&self) {
+        self.shared.accumulator.lock().close();
+        self.shared.wake.notify_one();
+    }
+
+    async fn complete_batches(&self) {
         let last = self.shared.accumulator.lock().begin_flush();
         let _flush = Flush(&self.shared);
         self.shared.wake.notify_one();
@@ -517,9 +521,12 @@ impl Producer {
     }
 
     /// Sends all waiting batches, waits for their completion and ends the background task. Later
-    /// records are refused.
-    pub async fn close(self) {
-        self.shutdown().await;
+    /// records are refused. A producer that is dropped sends its batches too, but only while the runtime lasts.
+    ///
+    /// # Errors
+    /// As [`flush`](Self::flush).
+    pub async fn close(self) -> Result<()> {
+        self.shutdown().await
     }
 
     /// As [`close`](Self::close), for a producer that others still hold. If the future is dropped, the
@@ -538,21 +545,24 @@ impl Producer {
     /// let of_a_handler = Arc::clone(&producer);
     /// let delivery = of_a_handler.send(Record::to("visits").value("/")).await?;
     ///
-    /// producer.shutdown().await;
+    /// producer.shutdown().await?;
     /// assert_eq!(delivery.await?.offset, Some(0));
     /// assert_eq!(of_a_handler.send(Record::to("visits")).await.unwrap_err(), Error::Closed);
     /// # Ok(())
     /// # }
     /// ```
-    pub async fn shutdown(&self) {
-        self.shared.accumulator.lock().close();
-        self.shared.wake.notify_one();
+    ///
+    /// # Errors
+    /// As [`flush`](Self::flush).
+    pub async fn shutdown(&self) -> Result<()> {
+        self.begin_closing();
         let mut sender = self.sender.lock().await;
-        let Some(task) = &mut *sender else { return };
+        let Some(task) = &mut *sender else { return self.take_unseen() };
         if let Err(error) = task.await {
             tracing::error!("the producer's sender failed: {error}");
         }
         *sender = None;
         metrics::finish(&self.cluster).await;
+        self.take_unseen()
     }
 }

@@ -3,22 +3,21 @@
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use tokio::sync::oneshot;
-
+use super::delivery::Promise;
 use super::{RecordMetadata, Shared};
 use crate::{Error, Result};
 
 /// Where the result of one record goes.
 #[derive(Debug)]
 pub(super) enum Reply {
-    Future(oneshot::Sender<Result<RecordMetadata>>),
+    Future(Promise),
     Callback(Callback),
 }
 
 type Function = Box<dyn FnOnce(Result<RecordMetadata>) + Send>;
 
 /// A function of the application. It is called once: with the result, or with an error when the
-/// producer is dropped.
+/// producer's task ends first.
 pub(super) struct Callback(Option<Function>);
 
 impl fmt::Debug for Callback {
@@ -63,8 +62,7 @@ impl Callbacks {
     /// Sends a result to the future, or keeps the callback until the sender runs it.
     pub(super) fn complete(&mut self, reply: Reply, result: Result<RecordMetadata>) {
         match reply {
-            // The caller may have dropped the delivery.
-            Reply::Future(reply) => drop(reply.send(result)),
+            Reply::Future(mut promise) => promise.keep(result),
             Reply::Callback(callback) => {
                 self.open += 1;
                 self.due.push((callback, result));

@@ -64,7 +64,7 @@ async fn a_recorder_gets_totals_topics_latencies_and_queues() {
     // The sender runs on this thread, during the next wait.
     client.admin().nodes().await.unwrap();
     assert_eq!(f64::from_bits(recorded.value("open_batches shop")), 1.0);
-    producer.flush().await;
+    producer.flush().await.unwrap();
     delivery.await.unwrap();
     let mut consumer = client.consumer().unwrap();
     consumer.assign([TopicPartition::new("orders", 0)]);

@@ -213,12 +213,12 @@ async fn a_shutdown_that_is_dropped_goes_on() {
     let producer = Arc::new(client(&broker, &[("linger.ms", "60000")]).producer().unwrap());
     let delivery = producer.send(Record::to("t").value("0")).await.unwrap();
     impatient(|| async {
-        producer.shutdown().await;
+        producer.shutdown().await.unwrap();
         Ok(())
     })
     .await;
     assert_eq!(delivery.await.unwrap().offset, Some(0));
-    producer.shutdown().await;
+    producer.shutdown().await.unwrap();
     assert_eq!(producer.send(Record::to("t")).await.unwrap_err(), kalda_client::Error::Closed);
 }
 
@@ -285,7 +285,7 @@ async fn no_call_waits_forever_for_a_broker() {
     calls.spawn(async move {
         let sent = producer.send(Record::to("t").value("x")).await.unwrap().await;
         let committed = producer.commit_transaction().await;
-        producer.close().await;
+        producer.close().await.unwrap();
         ("producer", sent.is_err() && committed.is_err())
     });
     calls.spawn(async move {

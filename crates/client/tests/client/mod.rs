@@ -42,7 +42,7 @@ async fn produce(client: &Client, topic: &str, partitions: i32, range: std::ops:
             producer.send_with(record, |sent| drop(sent.unwrap())).await;
         }
     }
-    producer.close().await;
+    producer.close().await.unwrap();
 }
 
 /// Lets a share group read the records that were stored before it began.

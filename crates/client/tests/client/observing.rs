@@ -118,7 +118,7 @@ async fn a_closing_producer_pushes_its_last_metrics() {
         producer.send(Record::to("t").value("x")).await.unwrap().await.unwrap();
     }
     producer.instance_id().await.unwrap();
-    producer.close().await;
+    producer.close().await.unwrap();
     assert_eq!(sent_records(&page), Some(3.0));
 }
 

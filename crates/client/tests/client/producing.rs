@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kalda_client::{Client, Error, Record, Seek, TopicPartition};
+use kalda_client::{Client, Error, ErrorCode, Record, Seek, TopicPartition};
 use kalda_protocol::ApiKey;
 use kalda_testing::Broker;
 
@@ -50,7 +50,7 @@ async fn lost_responses_restarts_and_crashes_cause_no_duplicates_and_no_reorderi
         };
         producer.send_with(Record::to("t").value(number.to_string()), count).await;
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
     assert_eq!(acknowledged.load(Ordering::Relaxed), 3000);
     assert_eq!(values(&client, 3000).await, (0..3000).collect::<Vec<_>>());
 }
@@ -98,9 +98,39 @@ async fn callbacks_get_every_result_in_order_and_cannot_harm_the_producer() {
     producer.send_with(Record::to("t").value("a"), report("a")).await;
     producer.send_with(Record::to("t").value("b"), |_| panic!("in the application")).await;
     producer.send_with(Record::to("t").value("c"), report("c")).await;
-    producer.flush().await;
+    producer.flush().await.unwrap();
     producer.send_with(Record::to("not a topic").value("d"), report("d")).await;
     let results = std::mem::take(&mut *results.lock().unwrap());
     assert_eq!(results[..2], [("a", Ok(Some(0))), ("c", Ok(Some(2)))]);
     assert!(results[2].1.is_err() && results.len() == 3, "{results:?}");
+}
+
+#[tokio::test]
+async fn a_producer_that_is_dropped_sends_its_records() {
+    let broker = Broker::start().await;
+    create(&broker, "t", 1).await;
+    let client = broker.client().set("linger.ms", "60000").build().unwrap();
+    let producer = client.producer().unwrap();
+    drop(producer.send(Record::to("t").value("7")).await.unwrap());
+    drop(producer);
+    assert_eq!(values(&client, 1).await, [7]);
+}
+
+#[tokio::test]
+async fn flush_and_close_return_the_failures_that_nobody_has_awaited() {
+    let broker = Broker::start().await;
+    create(&broker, "t", 1).await;
+    let client = broker.client().set("max.request.size", "3000000").build().unwrap();
+    let producer = client.producer().unwrap();
+    let too_large =
+        async || producer.send(Record::to("t").value(vec![7; 2_000_000])).await.unwrap();
+    too_large().await.await.unwrap_err();
+    producer.send(Record::to("t").partition(9)).await.unwrap_err();
+    producer.flush().await.unwrap();
+    drop(too_large().await);
+    assert_eq!(producer.flush().await.unwrap_err().code(), Some(ErrorCode::MessageTooLarge));
+    let kept = too_large().await;
+    producer.flush().await.unwrap();
+    drop(kept);
+    producer.close().await.unwrap_err();
 }

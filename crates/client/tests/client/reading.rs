@@ -238,3 +238,26 @@ async fn a_consumer_starts_again_in_a_topic_that_was_deleted_and_created() {
     produce(&broker.client().build().unwrap(), "t", 1, 10..13).await;
     assert_eq!(numbers(&consumer.poll(LONG).await.unwrap())[0], 10);
 }
+
+#[tokio::test]
+async fn a_consumer_that_retention_overtakes_reads_the_records_that_remain() {
+    let broker = Broker::start().await;
+    create(&broker, "t", 1).await;
+    let (client, partition) = (broker.client().build().unwrap(), TopicPartition::new("t", 0));
+    produce(&client, "t", 1, 0..10).await;
+    client.admin().delete_records(&partition, 5).await.unwrap();
+    let latest = broker.client().set("auto.offset.reset", "latest").build().unwrap();
+    let skipping = [(&latest, 4), (&client, 99)];
+    for (client, offset) in skipping {
+        let mut consumer = client.consumer().unwrap();
+        consumer.assign([partition.clone()]);
+        consumer.seek(&partition, Seek::Offset(offset)).unwrap();
+        while consumer.position(&partition) != Some(Offset(10)) {
+            assert_eq!(consumer.poll(Duration::from_millis(10)).await.unwrap().len(), 0);
+        }
+    }
+    let mut consumer = client.consumer().unwrap();
+    consumer.assign([partition.clone()]);
+    consumer.seek(&partition, Seek::Offset(4)).unwrap();
+    assert_eq!(numbers(&consumer.poll(LONG).await.unwrap()), [5, 6, 7, 8, 9]);
+}

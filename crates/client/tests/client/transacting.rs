@@ -53,7 +53,7 @@ async fn copy_within(
             let value = record.value.unwrap();
             drop(producer.send(Record::to("out").partition(0).value(value)).await?);
         }
-        producer.flush().await;
+        producer.flush().await.unwrap();
         outcome
     });
     copied.await

@@ -46,7 +46,7 @@ pub(super) async fn send(call: &Call<'_>, topic: &str) -> Result<Value, Failure>
     place(call, std::slice::from_mut(&mut record)).await?;
     let producer = call.account.producer()?;
     let sent = producer.send(record).await?.await;
-    producer.close().await;
+    producer.close().await?;
     let sent = sent?;
     Ok(json!({ "partition": sent.partition.partition, "offset": sent.offset }))
 }

@@ -71,7 +71,7 @@ pub(super) async fn send(call: &Call<'_>, topic: &str) -> Result<Value, Failure>
             Err(error) => failure = Some(error),
         }
     }
-    producer.close().await;
+    producer.close().await?;
     match failure {
         Some(error) if sent.is_empty() => Err(error.into()),
         failure => Ok(json!({ "sent": sent, "problem": failure.map(|error| error.to_string()) })),

@@ -195,7 +195,7 @@ impl ClassicGroup {
         self.leader.as_deref() == Some(member_id)
     }
 
-    pub(super) fn is_consumer_group(&self) -> bool {
+    pub(crate) fn is_consumer_group(&self) -> bool {
         self.protocol_type.as_deref() == Some(CONSUMER)
     }
 

@@ -78,6 +78,21 @@ impl ClassicGroup {
         response
     }
 
+    /// Removes all members, so that the group is empty at once. Returns the client id and the host of each.
+    pub(crate) fn remove_all(&mut self, turn: &mut Turn<'_>) -> Vec<[String; 2]> {
+        let all = self.members.values();
+        let clients = all.map(|member| [member.client_id.clone(), member.client_host.clone()]);
+        let clients = clients.collect();
+        for member_id in Vec::from_iter(self.members.keys().cloned()) {
+            self.remove_member(&member_id, turn);
+        }
+        if self.state != GroupState::Empty {
+            self.sync_deadline_ms = None;
+            self.complete_join(turn);
+        }
+        clients
+    }
+
     fn leave_one(&mut self, identity: &MemberIdentity, turn: &mut Turn<'_>) -> ErrorCode {
         let instance_id = identity.group_instance_id.as_deref();
         if identity.member_id.is_empty() {

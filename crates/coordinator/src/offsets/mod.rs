@@ -8,6 +8,7 @@ mod delete;
 mod expiry;
 mod fetch;
 mod requests;
+mod seek;
 mod shrunk;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ pub(crate) use delete::delete;
 pub(crate) use expiry::{Expiry, ExpiryRule, expired};
 pub(crate) use fetch::fetch;
 pub use requests::FetchOffsets;
+pub(crate) use seek::RemovedClients;
 
 /// A committed offset. The record with the higher log offset wins.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -40,6 +40,9 @@ impl ShardRequest<GroupShard> for OffsetCommitRequest {
     type Response = OffsetCommitResponse;
 
     fn decide(self, shard: &mut GroupShard, asked: Asked<'_, OffsetCommitResponse>) -> Decision {
+        if self.kalda_removes_members && shard.is_of_consumers(&self.group_id) {
+            return shard.seek(&self, &asked);
+        }
         let sender = Membership {
             member_id: &self.member_id,
             instance_id: self.group_instance_id.as_deref(),
@@ -56,7 +59,12 @@ impl ShardRequest<GroupShard> for OffsetCommitRequest {
             _ => OffsetRequest::WithoutEpochs,
         };
         let checked = shard.check_commit(&self.group_id, sender, CommitKind::Plain, not_found);
-        let committers = shard.committers(&self.group_id, asked.cx.image, checked);
+        let committers = match sender.generation < 0
+            && shard.removed_clients.contains(&self.group_id, asked.caller)
+        {
+            true => Committers::Others(Err(ErrorCode::UnknownMemberId)),
+            false => shard.committers(&self.group_id, asked.cx.image, checked),
+        };
         let check = |topic: &str, index| committers.check(sender, kind, topic, index);
         let mut turn = shard.turn(asked.cx);
         let response = super::commit(&self, &check, &mut turn);

@@ -261,7 +261,7 @@ impl Run {
 
 fn default_version(verb: &str) -> i16 {
     match verb {
-        "join" | "commit" | "fetch" => 9,
+        "join" | "commit" | "seek" | "fetch" => 9,
         "describe" => 6,
         "heartbeat" => 4,
         "consumer" => 1,
@@ -372,7 +372,8 @@ fn identity(text: &str) -> MemberIdentity {
 
 fn offset_request(verb: &str, group_id: String, line: &Line<'_>) -> AnyRequest {
     match verb {
-        "commit" => any(OffsetCommitRequest {
+        "commit" | "seek" => any(OffsetCommitRequest {
+            kalda_removes_members: verb == "seek",
             group_id,
             generation_id_or_member_epoch: line.number("generation", -1),
             member_id: line.text("member"),

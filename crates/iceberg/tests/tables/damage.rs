@@ -61,7 +61,7 @@ async fn every_damaged_value_becomes_one_row() {
                     .unwrap(),
             );
         }
-        scene.producer.flush().await;
+        scene.producer.flush().await.unwrap();
         scene.wish.settings.mode = Mode::Schema;
         assert_eq!(scene.turn().await, Ok(Progress { rows: 5000, lag: 0 }), "{format}");
     }

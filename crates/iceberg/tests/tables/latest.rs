@@ -52,7 +52,7 @@ async fn the_table_equals_a_map_through_faults_merges_and_erasures() {
             };
             end += 1;
         }
-        scene.producer.flush().await;
+        scene.producer.flush().await.unwrap();
         scene.clock.advance(HOUR_MS);
         scene
             .bucket

@@ -177,7 +177,7 @@ async fn write(producer: &Producer, partition: i32, keys: &str) {
         let record = Record::to("t").partition(partition).key(key.to_owned()).value(key.to_owned());
         sent.push(producer.send(record).await.unwrap());
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
     for delivery in sent {
         delivery.await.unwrap();
     }

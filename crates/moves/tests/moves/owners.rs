@@ -204,7 +204,7 @@ async fn a_lost_record_is_found_among_hundreds_of_partitions() {
     for partition in 0..256 {
         drop(producer.send(record("busy", "x").partition(partition)).await.unwrap());
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
     write(&producer, "t", "a").await;
     cluster.broker.save();
     write(&producer, "t", "lost").await;

@@ -200,7 +200,7 @@ async fn a_time_between_backups_has_what_was_there_then() {
     for (value, time_ms) in [("b", at_ms), ("bad", at_ms + 1), ("worse", at_ms)] {
         drop(producer.send(record("t", value).timestamp(time_ms)).await.unwrap());
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
     cluster.commit("g", "t", 2).await;
     cluster.admin.delete_records(&first("t"), 1).await.unwrap();
     let last_ms = cluster.save(&bucket).await.unwrap().time_ms;

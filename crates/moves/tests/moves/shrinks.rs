@@ -245,7 +245,7 @@ async fn write_batch(cluster: &Cluster, partition: i32, words: &str) {
         let record = Record::to("t").partition(partition).key(key).value(value);
         drop(producer.send(Record { timestamp: time.parse().ok(), ..record }).await.unwrap());
     }
-    producer.flush().await;
+    producer.flush().await.unwrap();
 }
 
 impl Cluster {

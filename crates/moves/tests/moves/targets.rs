@@ -100,7 +100,7 @@ async fn a_diskless_topic_is_restored_into_the_store() {
         for key in keys.split(' ') {
             drop(producer.send(record("table", &format!("secret-{key}")).key(key)).await.unwrap());
         }
-        producer.flush().await;
+        producer.flush().await.unwrap();
     }
     // The first batch keeps its first and its third record.
     until(async || source.read("table").await[1].0 == 2).await;

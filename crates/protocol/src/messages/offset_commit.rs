@@ -13,6 +13,8 @@
 //! - v9: same layout; members of the new protocol commit with their epoch (KIP-848).
 //! - v10: request adds `topic_id` and drops `name`; response adds `topic_id` and drops `name`
 //!   (KIP-848).
+//!
+//! Kalda adds a tagged field with which a tool moves a running group. Apache Kafka skips it.
 
 use kalda_model::Uuid;
 
@@ -37,6 +39,11 @@ pub struct OffsetCommitRequest {
     #[ignorable]
     pub retention_time_ms: i64,
     pub topics: Vec<OffsetCommitRequestTopic>,
+    /// The coordinator removes all members as it stores the offsets, so that they rejoin and read from there.
+    #[tag(10000)]
+    #[versions(8..)]
+    #[ignorable]
+    pub kalda_removes_members: bool,
 }
 
 /// One of [`OffsetCommitRequest::topics`].

@@ -2,10 +2,9 @@
 
 use kalda_model::{ProducerEpoch, ProducerId};
 use kalda_records::BatchView;
-use tokio::sync::oneshot;
 
 use super::*;
-use crate::producer::RecordMetadata;
+use crate::producer::delivery::{Delivery, Promise};
 
 const IDENTITY: Option<Identity> = Some(Identity { id: ProducerId(9), epoch: ProducerEpoch(0) });
 const ACKNOWLEDGED: Acknowledged = Acknowledged { base_offset: Some(100), append_time: None };
@@ -25,9 +24,7 @@ fn partition(index: i32) -> TopicPartition {
     TopicPartition::new("t", index)
 }
 
-type Receiver = oneshot::Receiver<Result<RecordMetadata>>;
-
-fn append(accumulator: &mut Accumulator, index: i32, bytes: usize, now: i64) -> Option<Receiver> {
+fn append(accumulator: &mut Accumulator, index: i32, bytes: usize, now: i64) -> Option<Delivery> {
     let (appended, delivery) = try_append(accumulator, index, bytes, now);
     matches!(appended, Appended::Added { .. }).then_some(delivery)
 }
@@ -37,13 +34,13 @@ fn try_append(
     index: i32,
     bytes: usize,
     now: i64,
-) -> (Appended, Receiver) {
+) -> (Appended, Delivery) {
     let record = Record::to("t").value(vec![7; bytes]);
     let size = record.size_max();
-    let (reply, delivery) = oneshot::channel();
+    let (reply, delivery) = Promise::new(None);
     let (now, mut reply) = (MonotonicMs(now), Some(Reply::Future(reply)));
     let appended = accumulator.append(&partition(index), &record, size, 5, || now, &mut reply);
-    (appended.unwrap(), delivery)
+    (appended.unwrap(), delivery.queued())
 }
 
 fn drain_one(accumulator: &mut Accumulator, now: i64) -> Option<Drained> {
@@ -74,8 +71,8 @@ fn records_share_a_batch_and_get_their_own_offsets() {
     let drained = drain_one(&mut accumulator, 10).unwrap();
     assert_eq!(BatchView::new(&drained.bytes).unwrap().count(), 2);
     accumulator.acknowledge(drained.batch, ACKNOWLEDGED);
-    assert_eq!(first.try_recv().unwrap().unwrap().offset, Some(100));
-    assert_eq!(second.try_recv().unwrap().unwrap().offset, Some(101));
+    assert_eq!(first.try_take().unwrap().unwrap().offset, Some(100));
+    assert_eq!(second.try_take().unwrap().unwrap().offset, Some(101));
     assert_eq!(accumulator.used, 0);
     assert!(accumulator.is_done_up_to(1));
 }
@@ -158,7 +155,7 @@ fn a_late_batch_expires_with_the_text_of_the_java_client() {
         !accumulator.expire(MonotonicMs(1001)),
         "the batch was never sent, so the next sequence is known"
     );
-    let error = delivery.try_recv().unwrap().unwrap_err();
+    let error = delivery.try_take().unwrap().unwrap_err();
     let text = "Expiring 1 record(s) for t-0:1001 ms has passed since batch creation";
     assert_eq!(error, Error::Timeout(text.to_owned()));
     assert_eq!(accumulator.used, 0);
@@ -228,7 +225,7 @@ fn a_failed_batch_forbids_the_commit_and_fails_the_waiting_batches() {
     accumulator.refuse(sent.batch, Error::Closed);
     assert!(accumulator.transaction().unwrap().ending(Outcome::Commit).is_err());
     accumulator.drop_if_failed();
-    assert_eq!(waiting.try_recv().unwrap(), Err(Error::Closed));
+    assert_eq!(waiting.try_take().unwrap(), Err(Error::Closed));
     assert!(accumulator.is_done_up_to(2));
 }
 

@@ -149,7 +149,7 @@ impl Producer {
 
     /// Waits until the transaction has no requests in flight.
     async fn settle(&self) {
-        self.flush().await;
+        self.complete_batches().await;
         let is_adding = |accumulator: &mut Accumulator| {
             accumulator.transaction().is_some_and(|transaction| transaction.is_adding())
         };

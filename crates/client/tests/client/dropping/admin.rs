@@ -97,6 +97,7 @@ async fn calls_of_an_admin() {
                 kalda_client::config::IsolationLevel::ReadCommitted
             ),
             alter_group_offsets("o", &[(partition(), CommittedOffset::at(1))].into()),
+            seek_group("o", &[(partition(), CommittedOffset::at(1))].into()),
             delete_group_offsets("o", &[partition()]),
             partition_leaders(&[partition()]),
             list_offsets(&[(partition(), OffsetSpec::Latest)].into()),

@@ -132,11 +132,7 @@ async fn a_producer() {
             Ok(())
         };
         at_each_wait(send_with).await.unwrap();
-        let flush = async || {
-            producer.flush().await;
-            Ok(())
-        };
-        at_each_wait(flush).await.unwrap();
+        at_each_wait(async || producer.flush().await).await.unwrap();
         let group = ConsumerGroupMetadata::without_member("g");
         at_each_wait(async || producer.send_offsets(&offsets, &group).await).await.unwrap();
         match number {
@@ -150,14 +146,10 @@ async fn a_producer() {
     if has_telemetry() {
         at_each_wait(async || producer.instance_id().await).await.unwrap();
     }
-    let shutdown = async || {
-        producer.shutdown().await;
-        Ok(())
-    };
-    at_each_wait(shutdown).await.unwrap();
+    at_each_wait(async || producer.shutdown().await).await.unwrap();
 }
 
-/// A producer that closes is gone when the call is dropped. Its deliveries end all the same.
+/// A producer that closes is gone when the call is dropped. Its records arrive all the same.
 #[tokio::test]
 async fn closing_a_producer() {
     let broker = far_away().await;
@@ -166,8 +158,8 @@ async fn closing_a_producer() {
         let delivery = producer.send(Record::to("t").value("0")).await.unwrap();
         let closed = dropped_after(times, producer.close()).await;
         let delivered = tokio::time::timeout(LONG, delivery).await.unwrap();
+        assert!(delivered.is_ok());
         if closed.is_some() {
-            assert!(delivered.is_ok());
             return;
         }
     }

@@ -35,7 +35,8 @@ pub(super) fn command() -> Command {
         Command::of_cluster("list", "Lists the groups of all kinds.", list)
             .example("group list --json")
             .args([json()]),
-        Command::of_cluster("seek", "Moves the offsets of a group that has no members.", seek::run)
+        Command::of_cluster("seek", "Moves the offsets of a group.", seek::run)
+            .notes("The members of a running consumer group rejoin, and repeat what they have not committed. Share and streams groups must have no members.")
             .needs("Read on the group and its topics")
             .example("group seek billing --to 1h-ago")
             .args([

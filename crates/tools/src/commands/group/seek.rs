@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 
 use kalda_client::admin::{Operation, ResourceKind};
-use kalda_client::{Admin, TopicPartition};
+use kalda_client::{Admin, ErrorCode, TopicPartition};
 use kalda_inspect::reset::{self, Move, Target};
 use kalda_model::WallMs;
 
@@ -26,9 +26,13 @@ pub(super) fn run(request: &Request) -> Outcome {
     let to = to.ok_or_else(|| Failure::usage(format!("--to takes {TARGETS}")))?;
     let topics: Result<Vec<_>, _> = parsed.values("topic").map(TopicArg::parse).collect();
     let topics = topics.map_err(Failure::usage)?;
-    let kind = match find(request, &groups(request)?) {
-        Ok(group) => require_idle(group).map(|()| Kind::of(group))?,
-        Err(_) if parsed.has("new") && !topics.is_empty() => Kind::Consumer,
+    let (kind, is_running) = match find(request, &groups(request)?) {
+        Ok(group) if Kind::of(group) == Kind::Consumer => {
+            (Kind::Consumer, require_idle(group).is_err())
+        }
+        // Their members have state that a new position would not fit.
+        Ok(group) => require_idle(group).map(|()| (Kind::of(group), false))?,
+        Err(_) if parsed.has("new") && !topics.is_empty() => (Kind::Consumer, false),
         Err(unknown) => return Err(unknown),
     };
     let moves = request.connected(async |client| {
@@ -48,9 +52,10 @@ pub(super) fn run(request: &Request) -> Outcome {
     if request.is_dry_run() && !parsed.has("json") || request.will_ask() {
         complain!("{}", table(&moves).trim_end());
     }
-    request.confirm(&format!("Move the group {name} to these offsets"))?;
+    let consequence = if is_running { ", and make its members rejoin" } else { "" };
+    request.confirm(&format!("Move the group {name} to these offsets{consequence}"))?;
     let plan = moves.into_iter().map(|it| (TopicPartition::new(it.topic, it.partition), it.new));
-    commit(request, kind, plan.collect())
+    commit(request, kind, is_running, plan.collect())
 }
 
 /// The partitions of a group. A share group may have no offset in one yet.
@@ -67,15 +72,23 @@ async fn committed(
     Ok(all.into_iter().map(|(at, it)| (at, Some(it.offset))).collect())
 }
 
-fn commit(request: &Request, kind: Kind, plan: Plan) -> Outcome {
+fn commit(request: &Request, kind: Kind, is_running: bool, plan: Plan) -> Outcome {
     let name = request.name();
     if request.is_dry_run() {
         complain!("The group would get these offsets. Nothing has changed.");
     } else if !plan.is_empty() {
         request.connected(async |client| match kind {
             Kind::Share => Ok(client.admin().alter_share_group_offsets(name, &plan).await?),
-            _ => Ok(client.admin().alter_group_offsets(name, &of_kafka::commits(&plan)).await?),
+            _ => match client.admin().seek_group(name, &of_kafka::commits(&plan)).await {
+                Err(error) if error.code() == Some(ErrorCode::UnknownMemberId) => Err(refuse(
+                    &format!("The group {name} has members, which its broker cannot move. Stop them first."),
+                )),
+                moved => Ok(moved?),
+            },
         })?;
+        if is_running {
+            complain!("The members rejoin the group, and continue at its committed offsets.");
+        }
     }
     let (table, mut output) = (of_kafka::table(&[(name.to_owned(), plan)].into()), stdout());
     output.write_all(table.show(Format::of(&request.parsed)?).as_bytes())?;

@@ -65,7 +65,7 @@ async fn produce(client: &Client, reader: LineReader, is_sync: bool) -> Outcome 
         signal = signals.next() => Err(Failure::Code(SIGNAL_CODE + signal)),
     };
     drop(sent);
-    producer.close().await;
+    producer.close().await?;
     if watcher.await.is_err() {
         return Err(Failure::Message("cannot wait for the deliveries".to_owned()));
     }

@@ -129,7 +129,7 @@ async fn measure(client: &Client, parsed: &Parsed) -> Outcome {
         }
         latencies_us.push(latency_us);
     }
-    producer.close().await;
+    producer.close().await?;
     let average = latencies_us.iter().sum::<i64>() as f64 / count.max(1) as f64 / 1000.0;
     print_line(&format!("Avg latency: {average:.4} ms"))?;
     latencies_us.sort_unstable();

@@ -205,7 +205,7 @@ impl Plan {
             throttle.pace(number + 1).await;
         }
         transaction.end(&producer).await?;
-        producer.close().await;
+        producer.close().await?;
         print_line(&all.lock().total(clock.monotonic_ms().0))?;
         if let Some(steady) = steady {
             print_line(&steady.lock().total(clock.monotonic_ms().0))?;

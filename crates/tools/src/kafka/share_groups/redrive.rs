@@ -88,7 +88,7 @@ pub(crate) async fn run(parsed: &Parsed, mut settings: Properties, topic: &str) 
         }
     };
     let outcome = outcome.await;
-    producer.close().await;
+    producer.close().await?;
     let closed = consumer.close().await;
     writeln!(output, "{sent} records were sent back to their topics.")?;
     if lost > 0 {

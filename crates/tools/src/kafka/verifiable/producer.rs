@@ -133,7 +133,7 @@ async fn send(client: &Client, parsed: &Parsed) -> Outcome {
         () = sending => {}
         _ = signals.next() => {}
     }
-    producer.close().await;
+    producer.close().await?;
     event("shutdown_complete", json!({}))?;
     let acked = acked.load(Ordering::Relaxed);
     let seconds = clock.monotonic_ms().0.max(1) as f64 / 1000.0;
