@@ -22,7 +22,7 @@ ISOLATED = ["unshare", "--user", "--map-root-user", "--net", "--pid", "--fork", 
 VARIABLE = [
     (re.compile(r"\b[A-Za-z0-9_-]{22}\b"), "ID"),
     (re.compile(r"\bprocess \d+"), "process PID"),
-    (re.compile(r"/\S+/(?=kalda-secure/)"), "DIRECTORY/"),
+    (re.compile(r"/\S+/(?=kalda-(secure|data)/)"), "DIRECTORY/"),
     (re.compile(r"\bCreated \d+ links"), "Created N links"),
     (re.compile(r"\b(CreateTime|crc|size|producerId): \d+"), r"\1: N"),
     (re.compile(r"\d+ \(active\)|\d+ \(lag \d+\)"), "CONTROLLER"),

@@ -2,7 +2,6 @@
 import contextlib
 import functools
 import pathlib
-import re
 import tempfile
 
 from fixtures.broker import free_ports, started
@@ -14,6 +13,8 @@ from .java_clients import java
 from .kafka_tools import CLASSES
 
 USER, PASSWORD = "bob", "bobs-secret"
+PLAIN_PASSWORD = "admins-secret"
+PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
 MECHANISMS = ("PLAIN", "SCRAM-SHA-512", "OAUTHBEARER")
 
 
@@ -34,8 +35,7 @@ class Secured:
         """The environment of a client that logs in: with PLAIN as the administrator, otherwise as the user."""
         account = {"CONFORMANCE_MECHANISM": mechanism, "CONFORMANCE_CA": str(self.ca), "CONFORMANCE_USER": USER, "CONFORMANCE_PASSWORD": PASSWORD}
         if mechanism == "PLAIN":
-            password = re.search(r'password="([^"]*)"', self.settings.read_text())[1]
-            return {**account, "CONFORMANCE_USER": "admin", "CONFORMANCE_PASSWORD": password}
+            return {**account, "CONFORMANCE_USER": "admin", "CONFORMANCE_PASSWORD": PLAIN_PASSWORD}
         self.user()
         if mechanism == "OAUTHBEARER":
             account |= {"CONFORMANCE_PASSWORD": SECRET, "CONFORMANCE_TOKEN": self.issuer.token(USER), "CONFORMANCE_ISSUER": f"{self.issuer.url}/token"}
@@ -74,6 +74,8 @@ def secured(rig, tools):
             "delegation.token.secret.key=shared",
             f"allowed.locations={directory / 'other'}",
             f"sasl.enabled.mechanisms={','.join(MECHANISMS)}",
+            f'listener.name.client.plain.sasl.jaas.config={PLAIN_MODULE} required user_admin="{PLAIN_PASSWORD}";',
+            "metrics.listener=",
             f"sasl.oauthbearer.jwks.endpoint.url=http://localhost:{issuer}/keys",
             f"sasl.oauthbearer.expected.issuer=http://localhost:{issuer}",
             f"sasl.oauthbearer.expected.audience={AUDIENCE}",

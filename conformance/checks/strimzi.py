@@ -160,7 +160,7 @@ def compare_settings(pod, port):
     for name, value in wanted.items():
         expect(ignored.fullmatch(name) or found.get(name) == value, f"{name} is {found.get(name)} and not {value}")
     given = set(re.findall(r"^ +(\S+?)=.* synonyms=\{(?!DEFAULT_CONFIG|\})", described, re.MULTILINE))
-    expect(given - set(wanted) == {"metrics.listener"}, f"the node has other settings: {given - set(wanted)}")
+    expect(given - set(wanted) == {"metrics.listener", "metrics.anonymous.enable"}, f"the node has other settings: {given - set(wanted)}")
 
 
 def add_users(pod):

@@ -24,10 +24,10 @@ def shell(binary: str, directory: pathlib.Path) -> Iterator[Shell]:
         assert done.returncode == 0, done
         return done
 
-    ports = dict(zip(["9092", "9093", "9094"], free_ports(3), strict=True))
-    run("kalda secure --dir keys --hosts 127.0.0.1")
+    ports = dict(zip(["9092", "9093", "9094", "9404"], free_ports(4), strict=True))
+    run(f"kalda secure --dir keys --hosts 127.0.0.1 --data-dir {directory}/kalda-data")
     for file in (directory / "keys").glob("*.properties"):
-        file.write_text(re.sub(":(909[234])", lambda it: f":{ports[it[1]]}", file.read_text()))
+        file.write_text(re.sub(":(909[234]|9404)", lambda it: f":{ports[it[1]]}", file.read_text()))
     run("kalda storage format -c keys/127.0.0.1.properties -t MkU3OEVBNTcwNTJENDM2Qg --standalone")
     run("kalda start -daemon keys/127.0.0.1.properties")
     try:
@@ -53,8 +53,7 @@ def test_new_user(shell: Shell, directory: pathlib.Path) -> None:
     assert not shell(f"kalda profile create svc {rpk}").stderr
     assert "does not work" in shell(f"kalda profile create wrong {rpk}x").stderr
     assert password not in shell("kalda profile describe svc").stdout
-    # The administrator's profile names the mechanism PLAIN.
-    over_admin = f"--profile admin {login} -X sasl.mechanism=SCRAM-SHA-512"
+    over_admin = f"--profile admin {login}"
     for way in ["-F java", "-F librdkafka", rpk, "--profile svc", over_admin]:
         assert shell(f"kalda consume shop.orders -e {way}").stdout == "hello\n"
         topics = shell(f"kalda topic list {way}").stdout

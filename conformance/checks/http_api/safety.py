@@ -167,7 +167,7 @@ def quotas(rig):
         "sasl.enabled.mechanisms=PLAIN",
         f'listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN} user_alice="x" user_bob="x";',
     ]
-    with nodes(rig, *users, f"metrics.listener=127.0.0.1:{metrics}") as [node]:
+    with nodes(rig, *users, f"metrics.listener=127.0.0.1:{metrics}", "metrics.anonymous.enable=true") as [node]:
         rig.call([rig.broker.binary, "configs", "--bootstrap-server", node.bootstrap, "--alter", "--user", "alice", "--add-config", "producer_byte_rate=10000,consumer_byte_rate=10000"])
         alice, bob = (Api(node.url, {"Authorization": "Basic " + base64.b64encode(pair).decode()}) for pair in (b"alice:x", b"bob:x"))
         for api, is_throttled in [(bob, False), (alice, True)]:

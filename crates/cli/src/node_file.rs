@@ -3,6 +3,7 @@
 
 use kalda_client::Properties;
 use kalda_client::admin::VoterEndpoint;
+use kalda_client::config::providers;
 use kalda_server::{AdvertisedHost, BrokerConfig};
 
 /// The settings in a file.
@@ -18,11 +19,16 @@ pub(crate) fn log_dirs(text: &[u8]) -> Result<Vec<std::path::PathBuf>, String> {
 
 /// The settings in the text of a file.
 pub(crate) fn parse(text: &[u8]) -> Result<BrokerConfig, String> {
-    let mut properties = Properties::from_bytes(text);
-    properties.resolve().map_err(|error| error.to_string())?;
-    let values: Vec<(String, String)> =
+    let properties = Properties::from_bytes(text);
+    let mut values =
         properties.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    let loaded = BrokerConfig::load(None, [], &values);
+    BrokerConfig::include(&mut values).map_err(|error| error.to_string())?;
+    providers::resolve(&mut values, &crate::start::variables())?;
+    // These steps are done.
+    values.retain(|name, _| {
+        !name.starts_with("config.include") && !name.starts_with("config.providers")
+    });
+    let loaded = BrokerConfig::load(None, [], &Vec::from_iter(values));
     loaded.map(|(config, _)| config).map_err(|error| error.to_string())
 }
 

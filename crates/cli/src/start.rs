@@ -2,9 +2,12 @@
 //! several nodes start, each in its own process.
 
 mod daemon;
+mod loopback;
 mod nodes;
 mod ready;
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::ExitCode;
 
 use kalda_server::{BrokerConfig, Server, Warning};
@@ -94,7 +97,11 @@ fn serve(mut args: StartArgs) -> ExitCode {
 
 fn run_here(args: &StartArgs) -> Result<ExitCode, String> {
     let is_daemon = daemon::detach()?;
-    let (mut config, warnings) = load(args)?;
+    let (mut config, mut warnings) = load(args)?;
+    if let Some(listeners) = loopback::listeners(args, &config, Path::new("/"), &variables()) {
+        let overrides = [args.overrides.as_slice(), &[listeners]].concat();
+        (config, warnings) = load(&StartArgs { overrides, ..args.clone() })?;
+    }
     if args.file.is_none() {
         config.add_default_http("localhost", nodes::http::own_shift(config.node_id));
     }
@@ -175,14 +182,20 @@ fn load(args: &StartArgs) -> Result<Loaded, String> {
         })?),
         None => None,
     };
-    let environment = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    BrokerConfig::load(text.as_deref(), environment, &args.overrides)
+    BrokerConfig::load(text.as_deref(), variables(), &args.overrides)
         .map_err(|error| error.to_string())
+}
+
+/// The environment variables that are text.
+pub(crate) fn variables() -> BTreeMap<String, String> {
+    let all = std::env::vars_os();
+    all.filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
 }
 
 const OPTIONS: &str =
     "Without a file, the node is a cluster of one at localhost:9092, with its data in ./kalda-data.
+Outside of a container, other machines cannot reach it unless you set listeners.
 
   -daemon               run in the background, and log to a file
   --override NAME=VALUE change a setting, such as listeners=PLAINTEXT://localhost:9192,

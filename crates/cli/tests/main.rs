@@ -37,4 +37,5 @@ mod single_node;
 mod store;
 mod transactions;
 mod twins;
+mod undo;
 mod volumes;

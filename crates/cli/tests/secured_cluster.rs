@@ -50,9 +50,10 @@ impl Cluster {
 
     /// Creates the files of a host, and starts it with the command that the tool prints.
     fn add(&mut self, host: &str) {
-        let (_, printed) = kalda(&["secure", "--dir", &self.path(""), "--hosts", host]);
+        let (dir, data) = (self.path(""), self.path(&format!("data-{host}")));
+        let (_, printed) = kalda(&["secure", "--dir", &dir, "--hosts", host, "--data-dir", &data]);
         let file = self.path(&format!("{host}.properties"));
-        listen_at(Path::new(&file), host, &self.path(&format!("data-{host}")), &self.settings);
+        listen_at(Path::new(&file), host, &self.settings);
         let line = printed.lines().find(|line| line.starts_with("2. ")).unwrap();
         let (_, commands) = line.split_once(": kalda ").unwrap();
         let start = match commands.split_once(" && kalda ") {
@@ -102,11 +103,11 @@ impl Cluster {
 }
 
 /// Lets a node listen at its own address only.
-fn listen_at(file: &Path, host: &str, data: &str, settings: &str) {
+fn listen_at(file: &Path, host: &str, settings: &str) {
     let text = std::fs::read_to_string(file).unwrap();
     let text = text.replace("://:", &format!("://{host}:"));
-    let text = text.replace("log.dirs=kalda-data", &format!("log.dirs={data}\nmetrics.listener="));
-    std::fs::write(file, text + settings).unwrap();
+    std::fs::write(file, format!("{text}metrics.listener=https://{host}:9404\n{settings}"))
+        .unwrap();
 }
 
 #[test]
@@ -119,6 +120,22 @@ fn a_new_host_joins_the_running_cluster_with_one_command() {
         let voters = status.lines().find(|line| line.starts_with("CurrentVoters:"));
         voters.is_some_and(|line| line.matches("\"id\"").count() == 2)
     });
+}
+
+#[test]
+fn the_administrator_is_a_user_and_doctor_finds_a_node_with_other_settings() {
+    let mut cluster = Cluster::new();
+    let first = host(6);
+    cluster.add(&first);
+    cluster.settings = "log.retention.hours=1\n".to_owned();
+    cluster.add(&host(7));
+    let finding = "The brokers differ in log.retention.hours: 1 on 2; 168 on 1.";
+    cluster.until(&first, "doctor", |printed| printed.contains(finding));
+    assert!(cluster.tool(&first, "user list").contains("admin"));
+    std::fs::write(cluster.path("new"), "another-password").unwrap();
+    let alter = format!("user alter admin --password-file {}", cluster.path("new"));
+    assert!(cluster.tool(&first, &alter).contains("Changed the password"));
+    cluster.until(&first, "topic list", |printed| printed.contains("invalid credentials"));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_extensions::settings::{
-    ERASE_ORDERS, TOPIC_RULE, is_of_backup_or_mirror, is_topic_state,
+    DELETION_PROTECTION, ERASE_ORDERS, TOPIC_RULE, is_of_backup_or_mirror, is_topic_state,
 };
 use kalda_extensions::state::store;
 use kalda_metadata::client_metrics::read_patterns;
@@ -226,6 +226,7 @@ impl Controller<'_> {
         }
         self.check_one_min_insync(resource, changes)?;
         self.check_group_sessions(resource, changes)?;
+        self.check_defaults_of_protected(resource, changes)?;
         self.check_topic(resource, changes)
     }
 
@@ -242,6 +243,7 @@ impl Controller<'_> {
                 None => new.remove(name),
             };
         }
+        self.check_protection(&resource.name, old, &new)?;
         self.check_view_change(old, &new)?;
         crate::mirror_switch::check_step(&resource.name, old, changes)?;
         self.check_conflicts(&resource.name, old, &new)?;
@@ -317,7 +319,10 @@ impl Controller<'_> {
         let now = self.image.configs.of(resource);
         // A client that knows nothing of Kalda's own features must not end them.
         let stays = |name: &str| {
-            is_topic_state(name) || is_of_backup_or_mirror(name) || name.starts_with(TOPIC_RULE)
+            is_topic_state(name)
+                || is_of_backup_or_mirror(name)
+                || name.starts_with(TOPIC_RULE)
+                || name == DELETION_PROTECTION
         };
         let names = now.into_iter().flat_map(|map| map.keys()).filter(|name| !stays(name));
         let mut changes: Changes = names.map(|name| (name.clone(), None)).collect();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::tables::LOCATIONS;
-use kalda_metadata::config::topic_key;
+use kalda_metadata::config::{DEFAULT_REPLICATION_FACTOR, topic_key};
 use kalda_metadata::{ConfigResource, Image, PartitionRegistration, ResourceType, TopicImage};
 use kalda_model::{BrokerId, LeaderEpoch, PartitionEpoch, TopicId, validate_topic_name};
 use kalda_protocol::ErrorCode;
@@ -16,7 +16,7 @@ use kalda_protocol::messages::create_topics::{
 use kalda_protocol::stored::metadata::{ConfigRecord, MetadataRecord, TopicRecord};
 
 use crate::partition_change::in_order_of_leading;
-use crate::placement::{directories, place};
+use crate::placement::{directories, place, place_by_default};
 use crate::replica_limit::ReplicaCounts;
 use crate::store_access::{Storage, lacks_store};
 use crate::topic_rules::Policy;
@@ -174,6 +174,7 @@ impl Controller<'_> {
                 .map_err(|invalid| Refusal::new(ErrorCode::InvalidConfig, invalid.to_string()))?;
             settings.insert(config.name.clone(), value.clone());
         }
+        self.check_protection(&topic.name, None, &settings)?;
         self.check_tiering(None, &settings)?;
         self.check_conflicts(&topic.name, None, &settings)?;
         self.check_diskless(&topic.name, None, &settings)?;
@@ -203,7 +204,7 @@ impl Controller<'_> {
             asked => asked,
         };
         let partitions = or_default(i64::from(topic.num_partitions), "num.partitions");
-        let factor = or_default(i64::from(topic.replication_factor), "default.replication.factor");
+        let factor = or_default(i64::from(topic.replication_factor), DEFAULT_REPLICATION_FACTOR);
         let (partitions, factor) =
             (usize::try_from(partitions).unwrap_or(1), usize::try_from(factor).unwrap_or(1));
         *partitions_left = partitions_left.checked_sub(partitions).ok_or_else(|| {
@@ -212,7 +213,12 @@ impl Controller<'_> {
             );
             Refusal::new(ErrorCode::PolicyViolation, text)
         })?;
-        let placed = place(self.image, self.rng, partitions, factor)?;
+        let is_named = topic.replication_factor > 0
+            || self.static_config.contains_key(DEFAULT_REPLICATION_FACTOR);
+        let placed = match is_named {
+            true => place(self.image, self.rng, partitions, factor)?,
+            false => place_by_default(self.image, self.rng, partitions)?,
+        };
         Ok((0..).zip(placed).collect())
     }
 

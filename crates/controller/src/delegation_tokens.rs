@@ -193,7 +193,7 @@ fn is_expired(token: &DelegationTokenRecord, now_ms: WallMs) -> bool {
     token.max_timestamp < now_ms.0 || token.expiration_timestamp < now_ms.0
 }
 
-fn removal(token: &DelegationTokenRecord) -> MetadataRecord {
+pub(crate) fn removal(token: &DelegationTokenRecord) -> MetadataRecord {
     let token_id = token.token_id.clone();
     MetadataRecord::RemoveDelegationToken(RemoveDelegationTokenRecord { token_id })
 }

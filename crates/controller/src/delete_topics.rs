@@ -30,6 +30,7 @@ impl Controller<'_> {
         let sources: BTreeSet<_> = self.image.topics_with(VIEW_SOURCE).map(|it| it.1).collect();
         for state in wanted {
             let found = self.find(&state).and_then(|(name, id)| {
+                self.check_is_unprotected(&name)?;
                 self.check_lists_no_segments(&name, "be deleted")?;
                 if sources.contains(name.as_str()) {
                     self.check_has_no_views(&name, |view| all.contains(&view.id))?;

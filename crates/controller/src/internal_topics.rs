@@ -97,11 +97,11 @@ impl Controller<'_> {
 }
 
 /// No node has this id, so Apache Kafka and earlier releases apply none of its settings.
-fn notes() -> ConfigResource {
+pub(crate) fn notes() -> ConfigResource {
     ConfigResource::broker(BrokerId::NONE)
 }
 
-fn setting(resource: &ConfigResource, name: String, value: String) -> MetadataRecord {
+pub(crate) fn setting(resource: &ConfigResource, name: String, value: String) -> MetadataRecord {
     MetadataRecord::Config(ConfigRecord {
         resource_type: resource.kind as i8,
         resource_name: resource.name.to_string(),

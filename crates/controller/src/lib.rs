@@ -33,6 +33,7 @@ mod partition_change;
 mod partition_updates;
 mod placement;
 mod producer_ids;
+mod protection;
 mod reassignments;
 mod registration;
 mod replica_limit;
@@ -64,6 +65,7 @@ pub use features::{
     KRAFT_VERSION, METADATA_VERSION_CORDONED, SUPPORTED_FEATURES, bootstrap_records,
 };
 pub use producer_ids::PRODUCER_ID_BLOCK_LEN;
+pub use scram_credentials::INITIAL_USER;
 pub use sessions::BrokerSessions;
 pub use update_features::QuorumFeature;
 

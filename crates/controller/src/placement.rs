@@ -43,8 +43,36 @@ pub(crate) fn place(
     let is_usable = |broker: &&Arc<BrokerRegistration>| {
         (broker.fenced || !broker.in_controlled_shutdown) && broker.has_uncordoned_dirs()
     };
-    let usable: Vec<_> = image.brokers.values().filter(is_usable).collect();
-    if usable.iter().all(|broker| broker.fenced) {
+    place_among(
+        image.brokers.values().filter(is_usable).collect(),
+        rng,
+        partitions,
+        replication_factor,
+    )
+}
+
+/// Places partitions with [`Image::default_replicas`]. Their creator has named no number, so it must not be refused
+/// while a broker shuts down. That broker gets replicas if there are too few others.
+pub(crate) fn place_by_default(
+    image: &Image,
+    rng: &dyn Rng,
+    partitions: usize,
+) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    let factor = image.default_replicas();
+    place(image, rng, partitions, factor).or_else(|_| {
+        let all = image.brokers.values().filter(|broker| broker.has_uncordoned_dirs());
+        place_among(all.collect(), rng, partitions, factor)
+    })
+}
+
+fn place_among(
+    usable: Vec<&Arc<BrokerRegistration>>,
+    rng: &dyn Rng,
+    partitions: usize,
+    replication_factor: usize,
+) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    let is_away = |broker: &BrokerRegistration| broker.fenced || broker.in_controlled_shutdown;
+    if usable.iter().all(|broker| is_away(broker)) {
         return Err(Refusal::new(
             ErrorCode::InvalidReplicationFactor,
             format!(
@@ -65,7 +93,7 @@ pub(crate) fn place(
     for broker in &usable {
         let new = || Rack { unfenced: Vec::new(), fenced: Vec::new() };
         let rack = racks.entry(broker.rack.as_deref()).or_insert_with(new);
-        if broker.fenced { &mut rack.fenced } else { &mut rack.unfenced }.push(broker.id);
+        if is_away(broker) { &mut rack.fenced } else { &mut rack.unfenced }.push(broker.id);
     }
     let racks: Vec<Rack> = racks.into_values().collect();
     let below = |bound: usize| usize::try_from(rng.below(bound as u64)).unwrap_or(0);

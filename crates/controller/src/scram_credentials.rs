@@ -9,10 +9,16 @@ use kalda_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsResult, RestoredScramCredential, ScramCredentialUpsertion,
 };
 use kalda_protocol::stored::metadata::{MetadataRecord, RemoveUserScramCredentialRecord};
+use kalda_security::Principal;
 use kalda_security::sasl::ScramMechanism;
-use kalda_security::sasl::scram::{ScramCredential, check_iterations};
+use kalda_security::sasl::scram::{HashedUser, ScramCredential, check_iterations};
 
+use crate::delegation_tokens::removal;
+use crate::internal_topics::{notes, setting};
 use crate::{Controller, Decision, Refusal};
+
+/// The setting with a user that a new cluster begins with.
+pub const INITIAL_USER: &str = "scram.initial.user";
 
 impl Controller<'_> {
     /// Handles AlterUserScramCredentials, each user independently.
@@ -51,6 +57,7 @@ impl Controller<'_> {
         for (user, decided) in users {
             let (code, error_message) = match decided {
                 Ok(changed) => {
+                    records.extend(self.tokens_of_removed(user, &changed));
                     records.extend(changed);
                     (ErrorCode::None, None)
                 }
@@ -64,6 +71,37 @@ impl Controller<'_> {
         }
         let response = AlterUserScramCredentialsResponse { results, ..Default::default() };
         Decision { records, response }
+    }
+
+    /// Creates the user of `scram.initial.user`. A note keeps a later controller from undoing a change of its password,
+    /// or its deletion.
+    #[must_use]
+    pub fn create_initial_user(&self) -> Vec<MetadataRecord> {
+        let given = self.static_config.get(INITIAL_USER);
+        let Some(HashedUser { name, mechanism, credential }) =
+            given.and_then(|text| text.parse().ok())
+        else {
+            return Vec::new();
+        };
+        let salt: String = credential.salt.iter().map(|byte| format!("{byte:02x}")).collect();
+        let note = format!("{INITIAL_USER}.{salt}");
+        if self.image.configs.value(&notes(), &note).is_some() {
+            return Vec::new();
+        }
+        let user = MetadataRecord::UserScramCredential(credential.to_record(&name, mechanism));
+        vec![user, setting(&notes(), note, name)]
+    }
+
+    /// Ends the delegation tokens of a user who has no password left after `changes`. They would still log in as the user.
+    fn tokens_of_removed(&self, user: &str, changes: &[MetadataRecord]) -> Vec<MetadataRecord> {
+        let is_removal = |record| matches!(record, &MetadataRecord::RemoveUserScramCredential(_));
+        let mechanisms = [ScramMechanism::Sha256, ScramMechanism::Sha512].into_iter();
+        let stored = mechanisms.filter_map(|one| self.image.scram_credential(user, one.code()));
+        if !changes.iter().all(is_removal) || changes.len() < stored.count() {
+            return Vec::new();
+        }
+        let owner = Principal::user(user).to_string();
+        self.image.delegation_tokens().filter(|token| token.owner == owner).map(removal).collect()
     }
 
     fn deletion(&self, name: &str, mechanism: i8) -> Result<MetadataRecord, Refusal> {

@@ -11,6 +11,7 @@ mod internal_topics;
 mod leaders;
 mod mirror_switch;
 mod outages;
+mod protection;
 mod random_walk;
 mod reassignments;
 mod replica_limit;

@@ -3,6 +3,9 @@
 /// The topic setting with the open erasures. Only brokers change it.
 pub const ERASE_ORDERS: &str = "erase.orders";
 
+/// The topic setting that refuses the deletion of the topic and of its records to everybody.
+pub const DELETION_PROTECTION: &str = "deletion.protection";
+
 /// The setting of all brokers with the ids that must not register again. No copy carries it to another cluster.
 pub const DECOMMISSIONED: &str = "broker.decommissioned.list";
 
@@ -15,6 +18,8 @@ pub enum Class {
     Store,
     /// How the topic is written to a table. A table belongs to one life of a topic, so no copy or restore carries it.
     Table,
+    /// What keeps the topic from being deleted. A mirror or a restore could not trim or remove a copy that had it.
+    Protection,
     /// Which replicas a reassignment throttles. The value names brokers.
     Throttle,
     /// What makes the topic a view.
@@ -45,6 +50,7 @@ pub enum Purpose {
 
 /// The first prefix that matches counts.
 const PREFIXES: &[(&str, Class)] = &[
+    (DELETION_PROTECTION, Class::Protection),
     ("diskless.", Class::Store),
     ("erase.", Class::State),
     ("follower.replication.throttled.", Class::Throttle),
@@ -72,15 +78,15 @@ impl Purpose {
     #[must_use]
     #[rustfmt::skip]
     pub fn includes(self, name: &str) -> bool {
-        let [user, store, table, throttle, view, state] = match self {
-            //                 user   store  table  throttle view   state
-            Self::Copy     => [true,  true,  false, false,   false, false],
-            Self::Restore  => [true,  true,  false, false,   true,  false],
-            Self::Recovery => [true,  true,  false, false,   false, false],
-            Self::Mirror   => [true,  false, false, false,   true,  false],
-            Self::Rule     => [true,  true,  true,  false,   false, false],
-            Self::Topic    => [true,  true,  true,  true,    false, false],
-            Self::View     => [false, false, true,  true,    true,  false],
+        let [user, store, table, throttle, view, state, protection] = match self {
+            //                 user   store  table  throttle view   state  protection
+            Self::Copy     => [true,  true,  false, false,   false, false, false],
+            Self::Restore  => [true,  true,  false, false,   true,  false, false],
+            Self::Recovery => [true,  true,  false, false,   false, false, false],
+            Self::Mirror   => [true,  false, false, false,   true,  false, false],
+            Self::Rule     => [true,  true,  true,  false,   false, false, true],
+            Self::Topic    => [true,  true,  true,  true,    false, false, true],
+            Self::View     => [false, false, true,  true,    true,  false, true],
         };
         match Class::of(name) {
             Class::User => user,
@@ -89,6 +95,7 @@ impl Purpose {
             Class::Throttle => throttle,
             Class::View => view,
             Class::State => state,
+            Class::Protection => protection,
         }
     }
 }

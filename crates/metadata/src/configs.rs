@@ -89,10 +89,15 @@ impl ConfigsImage {
     }
 
     pub(crate) fn replay(&mut self, resource: &ConfigResource, record: &ConfigRecord) {
+        self.set(resource, &record.name, record.value.as_deref());
+    }
+
+    /// Changes a setting, or removes it with `None`.
+    pub fn set(&mut self, resource: &ConfigResource, name: &str, value: Option<&str>) {
         let map = Arc::make_mut(self.by_resource.entry(resource.clone()).or_default());
-        match &record.value {
-            Some(value) => map.insert(record.name.clone(), value.clone()),
-            None => map.remove(&record.name),
+        match value {
+            Some(value) => map.insert(name.to_owned(), value.to_owned()),
+            None => map.remove(name),
         };
         if map.is_empty() {
             self.by_resource.remove(resource);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kalda_extensions::settings::DELETION_PROTECTION;
 use kalda_model::{BrokerId, LeaderEpoch, Offset, Uuid};
 use kalda_protocol::stored::metadata::{
     AccessControlEntryRecord, ClientQuotaRecord, ConfigRecord, DelegationTokenRecord,
@@ -100,6 +101,13 @@ impl Image {
         }
         records.extend(self.opaque.iter().cloned());
         records
+    }
+
+    /// Whether nobody may delete this topic or its records.
+    #[must_use]
+    pub fn is_protected(&self, topic: &str) -> bool {
+        let value = self.configs.value(&crate::ConfigResource::topic(topic), DELETION_PROTECTION);
+        value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
     }
 
     /// The topics that have this setting themselves, with its value.

@@ -29,6 +29,8 @@ pub const KALDA_TABLES: &str = "kalda.tables";
 pub const KALDA_TABLE_COLUMNS: &str = "kalda.table.columns";
 /// A feature of a broker whose views decode keys and values, and show no record that they cannot test.
 pub const KALDA_VIEW_SCHEMAS: &str = "kalda.view.schemas";
+/// A feature of a broker or a controller that enforces `deletion.protection`.
+pub const KALDA_PROTECTION: &str = "kalda.protection";
 /// A feature of a controller that enforces the rules for topics.
 /// Level 2 also enforces the rules for suffixes.
 pub const KALDA_TOPIC_RULES: &str = "kalda.topic.rules";

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use kalda_client::admin::Operation;
 use kalda_client::{Admin, Error, Result};
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
-use kalda_extensions::settings::{ERASE_ORDERS, Purpose, applies_to_views, is_topic_state};
+use kalda_extensions::settings::{
+    DELETION_PROTECTION, ERASE_ORDERS, Purpose, applies_to_views, is_topic_state,
+};
 use kalda_extensions::state::{mirror, shrink};
 use kalda_extensions::tables;
 use kalda_model::Uuid;
@@ -19,7 +21,8 @@ const DISKLESS: &str = "diskless.enable";
 pub(crate) const SOURCE: &str = "view.source";
 const FILTER: &str = "view.filter";
 /// The settings that decide the kind.
-const SETTINGS: [&str; 9] = [
+const SETTINGS: [&str; 10] = [
+    DELETION_PROTECTION,
     POLICY,
     TIER,
     DISKLESS,
@@ -220,9 +223,18 @@ impl Kind {
                 "you need the right DescribeConfigs, because a mirror must keep its records",
             );
         }
+        if matches!(change, Change::Empty | Change::Delete) && self.is_protected() {
+            return Some("it is protected; remove its setting deletion.protection first");
+        }
         // What a view has from its source matters less than that it is a view.
         let features = self.has(Feature::View).then_some(Feature::View).into_iter();
         features.chain(self.features()).find_map(|has| self.obstacle_of(has, change))
+    }
+
+    /// Whether nobody may delete the topic or its records.
+    #[must_use]
+    pub fn is_protected(&self) -> bool {
+        self.setting(DELETION_PROTECTION).is_some_and(|on| on.eq_ignore_ascii_case("true"))
     }
 
     /// The table of conflicts has only features, so the changes have theirs here. A new feature does not compile

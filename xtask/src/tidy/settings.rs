@@ -70,7 +70,8 @@ settings of Kafka 4.4 and what each does in Kalda, and the settings that only Ka
 The last one that sets a value wins:
 
 1. The default, listed below.
-2. The file. Java defines properties files as ISO-8859-1: write other characters as `\\uXXXX`.
+2. The file. Java defines properties files as ISO-8859-1: write other characters as `\\uXXXX`. `config.include`
+   names a second file, whose settings count where the first has none.
 3. Environment variables, as in the container image `apache/kafka`: `KAFKA_LOG_DIRS` sets `log.dirs`. `__` stands for
    an underscore and `___` for a dash. `KAFKA_CFG_LOG_DIRS` works too. If only `KAFKA_ADVERTISED_LISTENERS` is set, the
    broker listens on the same ports of all addresses. `KAFKA_SSL_KEYSTORE_FILENAME`, `KAFKA_SSL_TRUSTSTORE_FILENAME` and
@@ -127,6 +128,9 @@ A setting that Kafka changes without a restart takes effect at once, with these 
 | `node.id` | 1 |
 | `process.roles` | `broker,controller`: a cluster of one |
 | `log.dirs` | `kalda-data` in the working directory |
+| `listeners` | `localhost:9092`. With a file, with `advertised.listeners` or in a container, port 9092 of all addresses, as in Kafka. |
+| `default.replication.factor` | 3, or the number of brokers if there are fewer |
+| `min.insync.replicas` | 2 for a topic with three or more replicas, and otherwise 1 |
 | `advertised.listeners` | A client gets back the address that it connected to. |
 | `log.flush.interval.messages`, `log.flush.interval.ms` | Every batch is synced to disk before it is acknowledged. |
 | `offsets.topic.replication.factor` and the like | 3, or the number of brokers if there are fewer. The topics [grow as brokers join](operations.md#add-a-broker). |

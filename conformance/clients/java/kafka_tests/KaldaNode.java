@@ -50,6 +50,9 @@ class KaldaNode {
         this.isController = isController;
         this.home = Files.createDirectories(home);
         settings.setProperty("metrics.listener", "localhost:" + metricsPort);
+        settings.setProperty("metrics.anonymous.enable", "true");
+        // The tests expect Kafka's default on any number of brokers.
+        settings.putIfAbsent("default.replication.factor", "1");
         // Kafka deletes an expired segment from the tier at once.
         settings.setProperty("store.delete.delay.ms", "0");
         // ConfigCommandIntegrationTest names a key store there.

@@ -14,7 +14,6 @@ mod redpanda;
 mod strimzi;
 mod volume;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -24,7 +23,7 @@ use kalda_tools::options::{Chosen, Commands, Grammar};
 use kalda_tools::output::complain;
 use kalda_tools::whole_file::{Readers, WholeFile};
 
-use crate::start::{self, Surroundings};
+use crate::start::{self, Surroundings, variables};
 use node::Node;
 use redpanda::Redpanda;
 
@@ -103,10 +102,4 @@ fn start_image(pairs: &[String]) -> ExitCode {
         let redpanda = is_redpanda.then(|| Redpanda::read(&[], &environment, &settings));
         node.load(redpanda.transpose().map_err(Failure::Message)?)
     })
-}
-
-fn variables() -> BTreeMap<String, String> {
-    let all = std::env::vars_os();
-    all.filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect()
 }

@@ -115,8 +115,8 @@ impl Volumes {
             }
         };
         if let Some(volume) = mounted.filter(|dir| *dir != chosen && !self.is_kept(chosen)) {
-            warnings.push(format!(
-                "the data is in {chosen}, not in the mounted volume, and is lost with this container: stop the node and move it to {volume}"
+            return Err(format!(
+                "the data is in {chosen}, not in the mounted volume, and would be lost with this container: copy it to {volume} and set KAFKA_LOG_DIRS={volume}, or set KAFKA_LOG_DIRS={chosen} to leave it there"
             ));
         }
         self.check_owner(chosen)?;
@@ -141,12 +141,12 @@ impl Volumes {
             (Some(other), true) => warnings.push(format!(
                 "the node starts empty in {shown}, as log.dirs says, although {other} has the data of a node"
             )),
-            (None, false) => warnings.extend(volume.map(|volume| {
-                format!(
-                    "log.dirs is {shown}, which is in no volume, so the data is lost with this container: set KAFKA_LOG_DIRS={volume}"
-                )
-            })),
-            (None, true) => {}
+            (None, false) if let Some(volume) = volume => {
+                return Err(format!(
+                    "log.dirs is {shown}, which is in no volume, so the data would be lost with this container: set KAFKA_LOG_DIRS={volume}, or remove the unused volume"
+                ));
+            }
+            (None, _) => {}
         }
         Ok(())
     }
@@ -283,8 +283,8 @@ mod tests {
     #[test]
     fn existing_data_is_found() {
         assert_eq!(choice(&["/bitnami"], &[BITNAMI_META]).unwrap().0, BITNAMI);
-        let (dir, warning) = choice(&["/bitnami"], &[OWN_META]).unwrap();
-        assert!(dir == OWN && warning.ends_with(&format!("move it to {BITNAMI}")), "{warning}");
+        let refusal = choice(&["/bitnami"], &[OWN_META]).unwrap_err();
+        assert!(refusal.contains(&format!("copy it to {BITNAMI}")), "{refusal}");
         let written = [OWN_META, "var/lib/kafka/data/t-0/log", BITNAMI_META];
         let (dir, warning) = choice(&["/bitnami"], &written).unwrap();
         assert!(dir == OWN && warning.starts_with(BITNAMI), "{warning}");
@@ -305,12 +305,12 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_of_the_operator_outside_of_the_volume_is_reported() {
+    fn a_directory_of_the_operator_outside_of_the_volume_is_refused() {
         let (dirs, mut warnings) = ([PathBuf::from("/tmp/logs")], Vec::new());
         container(&[], &[]).1.check(&dirs, &mut warnings).unwrap();
         assert!(warnings.is_empty());
-        container(&[OWN], &[]).1.check(&dirs, &mut warnings).unwrap();
-        assert!(warnings[0].ends_with(&format!("KAFKA_LOG_DIRS={OWN}")));
+        let refusal = container(&[OWN], &[]).1.check(&dirs, &mut warnings).unwrap_err();
+        assert!(refusal.contains(&format!("KAFKA_LOG_DIRS={OWN},")), "{refusal}");
         let (_home, volumes) = container(&[OWN], &[OWN_META]);
         assert!(volumes.check(&dirs, &mut warnings).is_err());
     }

@@ -24,7 +24,8 @@ const CONTROLLER_PORT: u16 = 9093;
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 const NODE_PORT: u16 = 9094;
 /// The nodes identify themselves to each other with certificates, and the authorizer is on.
-const SETTINGS: [(&str, &str); 7] = [
+const SETTINGS: [(&str, &str); 8] = [
+    ("metrics.listener", ""),
     ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:SSL,NODE:SSL"),
     ("super.users", "User:ANONYMOUS;User:CN=kalda-node"),
     ("default.replication.factor", "3"),

@@ -18,6 +18,8 @@ use kalda_protocol::stored::metadata::{
 };
 
 use kalda_security::Principal;
+use kalda_security::sasl::ScramMechanism;
+use kalda_security::sasl::scram::{HashedUser, ScramCredential};
 
 use super::cluster::Cluster;
 use crate::TokenCaller;
@@ -203,4 +205,26 @@ fn tokens_are_created_renewed_and_expired_by_their_owners() {
     let mut wrong = request;
     wrong.renewers[0].principal_type = "Group".to_owned();
     assert_eq!(create(&mut cluster, &wrong).error_code, 67);
+}
+
+#[test]
+fn the_initial_user_is_created_once_and_its_tokens_end_with_it() {
+    let (mut cluster, mechanism) = (Cluster::with_brokers(1), ScramMechanism::Sha512);
+    let credential = ScramCredential::from_password(mechanism, "p", &b"salt"[..], 4096);
+    let user = HashedUser { name: "admin".into(), mechanism, credential };
+    cluster.static_config.insert(crate::INITIAL_USER.into(), user.to_string());
+    cluster.static_config.insert("delegation.token.secret.key".into(), "key".into());
+    cluster.replay(&cluster.controller().create_initial_user());
+    assert!(cluster.image.scram_credential("admin", 2).is_some());
+    for owner in ["admin", "bob"] {
+        let caller = TokenCaller { principal: &Principal::user(owner), now_ms: WallMs(1) };
+        let request = CreateDelegationTokenRequest::default();
+        cluster.decide(|controller, _, _| controller.create_delegation_token(&request, caller));
+    }
+    let deletions = vec![ScramCredentialDeletion { name: "admin".into(), mechanism: 2 }];
+    let request = AlterUserScramCredentialsRequest { deletions, ..Default::default() };
+    cluster.decide(|controller, _, _| controller.alter_scram_credentials(&request));
+    let owners = Vec::from_iter(cluster.image.delegation_tokens().map(|token| &token.owner));
+    assert_eq!(owners, ["User:bob"]);
+    assert_eq!(cluster.controller().create_initial_user(), []);
 }

@@ -15,8 +15,8 @@ use kalda_protocol::messages::incremental_alter_configs::{
 
 use super::cluster::{Cluster, topic};
 
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
+pub(super) const TOPIC: i8 = 2;
+pub(super) const BROKER: i8 = 4;
 
 /// The text of a refusal, which must be POLICY_VIOLATION. Empty for a success.
 fn outcome(code: i16, message: Option<String>) -> String {
@@ -36,7 +36,7 @@ impl Cluster {
         cluster
     }
 
-    fn change(
+    pub(super) fn change(
         &mut self,
         (resource_type, name): (i8, &str),
         setting: &str,
@@ -59,13 +59,13 @@ impl Cluster {
         (result.error_code, result.error_message)
     }
 
-    fn tune(&mut self, name: &str, setting: &str, value: Option<&str>) -> String {
+    pub(super) fn tune(&mut self, name: &str, setting: &str, value: Option<&str>) -> String {
         let (code, message) = self.change((TOPIC, name), setting, value);
         outcome(code, message)
     }
 
     /// The old AlterConfigs without a setting.
-    fn reset(&mut self, resource_type: i8, name: &str) -> String {
+    pub(super) fn reset(&mut self, resource_type: i8, name: &str) -> String {
         let resource = alter_configs::AlterConfigsResource {
             resource_type,
             resource_name: name.into(),
@@ -129,6 +129,7 @@ fn the_longest_prefix_with_a_limit_decides() {
         ("", r"names=\w+\.\w+; replicas=3.."),
         ("tmp.", "replicas=1..; partitions=..2"),
     ]);
+    cluster.static_config.insert("default.replication.factor".into(), "1".into());
     let topics = [
         ("a.b", 9, 3),
         ("tmp.a", 2, 1),

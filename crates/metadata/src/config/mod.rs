@@ -4,6 +4,7 @@
 //! The controller validates values with it, and brokers resolve them.
 
 mod bounds;
+mod default_replicas;
 mod effect;
 mod key;
 mod keys;
@@ -16,6 +17,7 @@ mod tier_limits;
 use kalda_extensions::settings::TOPIC_RULE;
 
 pub use bounds::check_group_bounds;
+pub use default_replicas::{DEFAULT_REPLICAS, DEFAULT_REPLICATION_FACTOR};
 pub use effect::{Effect, effect};
 pub use kalda_model::Capacity;
 pub use key::{ConfigKey, ConfigType, InvalidConfig, UpdateMode, Valid};

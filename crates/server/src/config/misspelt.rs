@@ -14,11 +14,12 @@ const DISTANCE_MAX: usize = 4;
 const LISTENER_DISTANCE_MAX: usize = 2;
 
 /// The prefixes of the settings that protect a cluster or keep its records.
-const VITAL: [&str; 25] = [
+const VITAL: [&str; 26] = [
     "allow.everyone.",
     "alter.config.policy.",
     "audit.log.",
     "authorizer.",
+    "config.include",
     "connections.max.reauth.",
     "console.access",
     "console.oidc.",

@@ -8,6 +8,7 @@ pub(crate) mod connections;
 pub(crate) mod cordoned;
 pub(crate) mod dynamic_listeners;
 mod environment;
+mod include;
 mod listeners;
 pub(crate) mod misspelt;
 mod peers;

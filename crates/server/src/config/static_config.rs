@@ -6,9 +6,11 @@ use std::path::PathBuf;
 
 use kalda_client::Properties;
 use kalda_client::config::providers;
+use kalda_controller::INITIAL_USER;
 use kalda_metadata::config::{broker_key, effect, listener_key, topic_rule_key};
 use kalda_model::BrokerId;
 use kalda_security::sasl::ALLOWED_URLS;
+use kalda_security::sasl::scram::HashedUser;
 use kalda_security::{JvmProperties, SecurityProtocol};
 
 use super::environment::EnvironmentSettings;
@@ -110,6 +112,7 @@ impl BrokerConfig {
         let allowed = jvm.get(ALLOWED_URLS).map(str::to_owned);
         values.extend(allowed.map(|urls| (ALLOWED_URLS.to_owned(), urls)));
         values.extend(overrides.iter().cloned());
+        Self::include(&mut values)?;
         let has_authorizer =
             values.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty());
         for (name, value) in &values {
@@ -169,6 +172,9 @@ impl BrokerConfig {
         let inter_broker_listener = inter_broker_listener(&values, roles, &listeners)?;
         if let Some(fault) = relations::faults(&values).into_iter().next() {
             return Err(fault);
+        }
+        if let Some(text) = values.get(INITIAL_USER).filter(|text| !text.is_empty()) {
+            text.parse::<HashedUser>().map_err(|invalid| format!("{INITIAL_USER}: {invalid}"))?;
         }
         DynamicSettings::read(&values).map_err(|invalid| invalid.to_string())?;
         let overrides = "max.connections.per.ip.overrides";

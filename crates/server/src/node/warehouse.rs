@@ -1,11 +1,17 @@
 //! Where this node keeps Iceberg tables.
 
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use kalda_bucket::Location;
 use kalda_iceberg::{Error, RestCatalog, Warehouse};
 
 use super::Node;
+
+/// The bits of a mode for the group and for all other users.
+const OF_OTHERS: u32 = 0o077;
 
 impl Node {
     pub(crate) fn can_write_tables(&self) -> bool {
@@ -48,6 +54,20 @@ impl Node {
         self.config.log_dirs[0].join("kalda-has-tables")
     }
 
+    /// Tables have the same records as the logs, so whoever may not enter the log directory may not enter theirs.
+    fn hide_like_logs(&self, path: &Path) -> io::Result<()> {
+        // A simulated disk has no modes.
+        let [Ok(logs), Ok(tables)] = [&*self.config.log_dirs[0], path].map(fs::metadata) else {
+            return Ok(());
+        };
+        let closed = !logs.mode() & OF_OTHERS;
+        // Another user may own a directory that was mounted here, and has then chosen its mode.
+        if tables.mode() & closed == 0 || tables.uid() != logs.uid() {
+            return Ok(());
+        }
+        fs::set_permissions(path, Permissions::from_mode(tables.mode() & !closed))
+    }
+
     fn create_store(&self, path: &Path) -> Result<Location, Error> {
         let failed = |why: String| {
             Error::Paused(format!("{}: {why}. Set iceberg.store.url", path.display()))
@@ -55,6 +75,7 @@ impl Node {
         let created = self
             .disk
             .create_dir_all(path)
+            .and_then(|()| self.hide_like_logs(path))
             .and_then(|()| self.disk.sync_dir(path.parent().unwrap_or(path)));
         created.map_err(|it| failed(it.to_string()))?;
         if !self.disk.exists(&self.tables_marker()) {

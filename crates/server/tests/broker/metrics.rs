@@ -252,3 +252,14 @@ fn the_endpoint_can_be_moved_and_turned_off() {
     assert!(error.starts_with(&format!("metrics.listener: cannot listen on {taken}")), "{error}");
     assert!(!home.path().join("a").exists(), "it starts only if it can do everything it should");
 }
+
+#[test]
+fn a_node_with_acls_serves_its_metrics_without_a_token_only_on_request() {
+    let acls = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    for (anonymous, expected) in [("false", 401), ("true", 200)] {
+        let rig = Rig::start(&[acls, ("metrics.anonymous.enable", anonymous)]);
+        let address = rig.server().metrics_address().unwrap();
+        assert_eq!(http(address, "GET", "/metrics", "*/*").0, expected);
+        assert_eq!(http(address, "GET", "/healthz", "*/*").0, 200);
+    }
+}

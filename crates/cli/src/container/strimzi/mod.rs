@@ -55,6 +55,8 @@ fn settings(file: &Path, environment: &BTreeMap<String, String>) -> Outcome<Vec<
         && settings.get("metrics.listener").is_none()
     {
         settings.set("metrics.listener", METRICS);
+        // The resource asks for Strimzi's exporter, whose monitors send no token.
+        settings.set("metrics.anonymous.enable", "true");
     }
     // The operator restarts a node whose settings are not those in its file, and this is one of them.
     let pairs = |settings: &Properties| -> Vec<_> {

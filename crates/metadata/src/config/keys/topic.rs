@@ -63,6 +63,7 @@ pub(super) static INTERNAL: &[ConfigKey] = &[
     topic("confluent.key.subject.name.strategy", String, Some(STRATEGIES[0]), OneOf(STRATEGIES), &[], "How the subject of a key is named."),
     topic("confluent.value.schema.validation", Boolean, Some("false"), Any, &[], "Whether the broker refuses a value without a schema id of its subject."),
     topic("confluent.value.subject.name.strategy", String, Some(STRATEGIES[0]), OneOf(STRATEGIES), &[], "How the subject of a value is named."),
+    topic("deletion.protection", Boolean, Some("false"), Any, &[], "Whether everybody, also a super user, is refused the deletion of the topic or its records, and a shorter retention. A setting of Kalda."),
     topic("diskless.enable", Boolean, Some("false"), Any, &[], "Whether new records go to the object store, and the logs get only placeholders. A setting of Kalda."),
     topic("erase.orders", List, None, Any, &[], "The erasures that are not complete. Brokers set it for kalda topic erase."),
     topic("iceberg.commit.ms", Long, Some("60000"), Between(100, 86_400_000), &[], "Time between two commits to the topic's table. A setting of Kalda."),

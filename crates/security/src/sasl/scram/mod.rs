@@ -12,6 +12,8 @@
 mod argument;
 mod client;
 mod credential;
+#[cfg(feature = "server")]
+mod hashed;
 mod message;
 #[cfg(feature = "server")]
 mod server;
@@ -23,6 +25,8 @@ pub use credential::{
     ITERATIONS_DEFAULT, ITERATIONS_MAX, ITERATIONS_MIN, InvalidIterations, ScramCredential,
     check_iterations, is_token_hmac, salt, salted_password, token_hmac, token_password,
 };
+#[cfg(feature = "server")]
+pub use hashed::{HashedUser, InvalidHashedUser};
 #[cfg(feature = "server")]
 pub(super) use server::Server;
 

@@ -66,6 +66,7 @@ impl QuorumLoop {
         let end = self.quorum.log().end_offset();
         self.decide_alone(|controller, _, _| {
             records.extend(controller.begin_term(end));
+            records.extend(controller.create_initial_user());
             Decision { records, response: () }
         });
         // The previous leader may have been a broker too, in the same process.

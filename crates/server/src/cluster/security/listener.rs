@@ -151,6 +151,18 @@ pub(super) fn tls_setting<'a>(
     }
 }
 
+/// Whether the listener refuses a client without a certificate.
+pub(crate) fn needs_certificates(config: &BrokerConfig, listener: &Listener) -> bool {
+    let settings = ListenerSettings { config, listener: &listener.name };
+    let value = tls_setting(&settings, listener.protocol)("ssl.client.auth");
+    listener.protocol.has_tls() && value.is_some_and(|value| value.eq_ignore_ascii_case("required"))
+}
+
+/// Whether the listener refuses anonymous clients.
+pub(crate) fn needs_login(config: &BrokerConfig, listener: &Listener) -> bool {
+    listener.protocol.has_sasl() || needs_certificates(config, listener)
+}
+
 /// A warning about `ssl.client.auth` without a prefix, which does not apply to listeners with SASL.
 fn unused_client_auth(
     settings: &ListenerSettings<'_>,

@@ -25,7 +25,7 @@ pub(crate) use activity::{Activities, Done, OwnRow, Who};
 pub(crate) use caller::{Caller, ListenerKind};
 pub(crate) use catalog_tokens::CatalogTokens;
 pub(crate) use http_login::{HttpLogins, LoggedIn};
-pub(crate) use listener::ListenerSecurity;
+pub(crate) use listener::{ListenerSecurity, needs_certificates, needs_login};
 pub(crate) use login::{Login, Reply as LoginReply};
 pub(crate) use peers::PeerSecurity;
 pub(crate) use tokens::Tokens;

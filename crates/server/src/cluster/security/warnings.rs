@@ -7,7 +7,7 @@ use kalda_security::sasl::ClientCredentials;
 use kalda_security::tls::{MappingRules, OwnCertificate};
 use kalda_security::{Principal, SecurityProtocol};
 
-use super::listener::tls_setting;
+use super::listener::{needs_login, tls_setting};
 use super::{ListenerSettings, PeerSecurity};
 use crate::cluster::Cluster;
 use crate::cluster::peer::PeerListener;
@@ -38,12 +38,24 @@ pub(super) fn warn_of_open_listeners(cluster: &Cluster) {
         .listeners
         .iter()
         .partition(|it| it.listener.protocol == SecurityProtocol::Plaintext);
-    let Some(protected) = protected.first() else { return };
+    let Some(first) = protected.first() else { return };
     for bound in open.iter().filter(|it| !it.address.ip().is_loopback()) {
         tracing::warn!(
             "listener {} needs neither a login nor TLS, unlike {}: protect it in listener.security.protocol.map, or keep clients away from port {}",
             bound.listener.name,
-            protected.listener.name,
+            first.listener.name,
+            bound.address.port()
+        );
+    }
+    let has_login = |listener| needs_login(&cluster.node.config, listener);
+    let Some(closed) = protected.iter().find(|bound| has_login(&bound.listener)) else { return };
+    let reached = protected.iter().filter(|bound| !bound.address.ip().is_loopback());
+    for bound in reached.filter(|bound| !has_login(&bound.listener)) {
+        tracing::warn!(
+            "listener {} needs no login, unlike {}: set listener.name.{}.ssl.client.auth=required, or keep clients away from port {}",
+            bound.listener.name,
+            closed.listener.name,
+            bound.listener.name.to_ascii_lowercase(),
             bound.address.port()
         );
     }

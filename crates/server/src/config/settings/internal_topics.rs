@@ -1,6 +1,7 @@
 //! The settings of the topics that hold the records of coordinators, whichever request creates them
 //! (`DefaultAutoTopicCreationManager.creatableTopic`).
 
+pub(crate) use kalda_metadata::config::DEFAULT_REPLICAS;
 use kalda_metadata::config::InvalidConfig;
 use kalda_metadata::{ConfigResource, Image, TopicImage};
 use kalda_model::BrokerId;
@@ -14,10 +15,6 @@ pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// From this number of replicas on, one can be offline while the others accept records.
 const REPLICAS_TO_SPARE_ONE: i16 = 3;
-
-/// The replicas of the topics of schemas and of tiered segments, unless a setting names them. A smaller cluster gets
-/// one on each broker.
-pub(crate) const DEFAULT_REPLICAS: i16 = 3;
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
 

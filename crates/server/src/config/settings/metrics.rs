@@ -10,6 +10,8 @@ use crate::BrokerConfig;
 pub(crate) struct MetricsSettings {
     /// `metrics.listener`; `None` if it is turned off.
     pub(crate) listener: Option<Address>,
+    /// `metrics.anonymous.enable`.
+    pub(crate) allows_anonymous: bool,
     /// `metrics.series.max`.
     pub(crate) series_max: usize,
     /// Whether `metrics.compat` contains `strimzi`.
@@ -60,7 +62,8 @@ impl MetricsSettings {
         }
         let listener = parsed.filter(|address| address.port != 0);
         let has_json_log = from.text("server.log.format") == Some("json");
-        Ok(Self { listener, series_max, is_like_strimzi, traces, has_json_log })
+        let allows_anonymous = from.flag("metrics.anonymous.enable");
+        Ok(Self { listener, allows_anonymous, series_max, is_like_strimzi, traces, has_json_log })
     }
 }
 

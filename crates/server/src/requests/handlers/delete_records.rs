@@ -119,7 +119,7 @@ fn delete(cx: &RequestContext, topic: &str, index: i32, offset: i64) -> Result<D
     // Without these records, no broker finds the tiered segments.
     let is_needed =
         *topic.name == *kalda_tier::METADATA_TOPIC && tiered_topics(&image).next().is_some();
-    if topic.view.is_some() || is_needed {
+    if topic.view.is_some() || is_needed || image.is_protected(&topic.name) {
         return Err(ErrorCode::PolicyViolation);
     }
     let hosted = cx.broker.replicas.partitions.find(topic.id, index);

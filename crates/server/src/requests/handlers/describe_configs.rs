@@ -4,9 +4,9 @@
 
 use kalda_extensions::settings::applies_to_views;
 use kalda_metadata::config::{
-    ConfigKey, ConfigSource, Resolved, Synonym, broker_keys, client_metrics_keys, custom_key,
-    group_key, group_keys, listener_dynamic_key, throttle_keys, topic_key, topic_keys,
-    topic_rule_key,
+    ConfigKey, ConfigSource, DEFAULT_REPLICATION_FACTOR, Resolved, Synonym, broker_keys,
+    client_metrics_keys, custom_key, group_key, group_keys, listener_dynamic_key, throttle_keys,
+    topic_key, topic_keys, topic_rule_key,
 };
 use kalda_metadata::{ConfigMap, ConfigResource, Image, ResourceType, TopicImage};
 use kalda_protocol::ErrorCode;
@@ -198,7 +198,16 @@ fn resolve(
             // Throttles are shown only while they are set.
             let throttles = throttle_keys().iter().map(|key| sources.broker(key));
             let set = throttles.filter(|resolved| resolved.source != ConfigSource::Default);
-            Ok(broker_keys().iter().map(|key| sources.broker(key)).chain(set).collect())
+            let resolved = |key: &'static ConfigKey| match sources.broker(key) {
+                unset
+                    if key.name == DEFAULT_REPLICATION_FACTOR
+                        && unset.source == ConfigSource::Default =>
+                {
+                    single(key, Some(image.default_replicas().to_string()), unset.source)
+                }
+                resolved => resolved,
+            };
+            Ok(broker_keys().iter().map(resolved).chain(set).collect())
         }
         Some(ResourceType::Broker) => {
             let node = cx.broker.node.id;

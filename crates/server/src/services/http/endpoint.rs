@@ -21,6 +21,7 @@ use kalda_web::Body;
 
 use super::connections::{Connection, Connections};
 use super::{ports, server};
+use crate::cluster::security::needs_login;
 use crate::config::settings::Address;
 use crate::config::{self, BrokerConfig};
 use crate::node::start_error::StartError;
@@ -61,14 +62,8 @@ impl MetricsEndpoint {
             return Ok(None);
         };
         let tls_of = has_tls.then(|| listener_with_tls(config)).transpose()?;
-        let has_logins = config.listeners.iter().any(|it| it.protocol.has_sasl());
-        if has_logins
-            && config.settings.console.access == kalda_console::Access::Network
-            && !config.values.contains_key(TOKEN)
-        {
-            tracing::warn!(
-                "everyone who reaches the console sees all names of topics and groups at /metrics; set {TOKEN}"
-            );
+        if *is_given && !config.values.contains_key(TOKEN) && !is_open(config) {
+            tracing::warn!("/metrics refuses all clients: {}", no_token());
         }
         let bind =
             |port| io::Result::Ok(Self { socket: SystemNet.bind(host, port, BACKLOG)?, tls_of });
@@ -175,8 +170,11 @@ async fn respond<B>(pages: &Pages, request: &Request<B>) -> Response<String> {
     }
     match request.uri().path() {
         "/metrics" if !may_scrape(&pages.broker.node.config, request.headers()) => {
-            let mut response =
-                text(StatusCode::UNAUTHORIZED, format!("send the token of {TOKEN}\n"));
+            let advice = match pages.broker.node.config.values.contains_key(TOKEN) {
+                true => format!("send the token of {TOKEN}"),
+                false => no_token(),
+            };
+            let mut response = text(StatusCode::UNAUTHORIZED, advice + "\n");
             response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
             response
         }
@@ -199,9 +197,20 @@ async fn respond<B>(pages: &Pages, request: &Request<B>) -> Response<String> {
     }
 }
 
+/// Whether a node without a token serves its metrics. They have the names that its logins and ACLs protect.
+fn is_open(config: &BrokerConfig) -> bool {
+    let has_acls = config.values.get("authorizer.class.name").is_some_and(|name| !name.is_empty());
+    let has_logins = config.listeners.iter().any(|listener| needs_login(config, listener));
+    config.settings.metrics.allows_anonymous || !(has_acls || has_logins)
+}
+
+fn no_token() -> String {
+    format!("this node has logins or ACLs, so set {TOKEN}, or metrics.anonymous.enable=true")
+}
+
 /// An empty token, as from a missing variable, lets no client in.
 fn may_scrape(config: &BrokerConfig, headers: &HeaderMap) -> bool {
-    let Some(token) = config.values.get(TOKEN) else { return true };
+    let Some(token) = config.values.get(TOKEN) else { return is_open(config) };
     let sent = headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok()?.split_once(' '));
     sent.is_some_and(|(scheme, sent)| {
         scheme.eq_ignore_ascii_case("bearer")

@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 
 use super::gate::{Gate, Port, Visitor};
 use super::server;
-use crate::cluster::security::ListenerSettings;
+use crate::cluster::security::needs_certificates;
 use crate::config::settings::{HttpAddress, HttpPort};
 use crate::config::{self, BrokerConfig};
 use crate::node::start_error::StartError;
@@ -115,16 +115,6 @@ pub(super) fn model(config: &BrokerConfig) -> Result<usize, String> {
             "http.security.listener.name: {name} is not a listener for clients; see `listeners`"
         )
     })
-}
-
-fn needs_certificates(config: &BrokerConfig, listener: &config::Listener) -> bool {
-    let settings = ListenerSettings { config, listener: &listener.name };
-    let value = match listener.protocol {
-        SecurityProtocol::Ssl => settings.get("ssl.client.auth"),
-        SecurityProtocol::SaslSsl => settings.own("ssl.client.auth"),
-        SecurityProtocol::Plaintext | SecurityProtocol::SaslPlaintext => None,
-    };
-    value.is_some_and(|value| value.eq_ignore_ascii_case("required"))
 }
 
 fn bind(

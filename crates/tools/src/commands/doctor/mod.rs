@@ -7,6 +7,7 @@ mod listeners;
 mod losses;
 mod machine;
 mod nodes;
+mod settings;
 mod space;
 mod systemd;
 mod work;
@@ -182,6 +183,7 @@ async fn examine(
     checked.extend(jobs.0.map(|findings| ("Jobs", findings)));
     checked.extend(work::producers(&state, target).map(|findings| ("Producers", findings)));
     checked.extend(losses::check(&state, target).map(|findings| ("Lost records", findings)));
+    checked.extend(settings::check(&admin, &state).await.map(|findings| ("Settings", findings)));
     checked.push(machine);
     checked
 }

@@ -96,6 +96,11 @@ impl Cluster {
         NewNode { host: host.to_owned(), id: node.id, is_controller: node.controller.is_some() }
     }
 
+    /// The number of nodes.
+    pub(super) fn size(&self) -> usize {
+        self.nodes.len()
+    }
+
     /// How the node for `host` starts for the first time.
     pub(super) fn start(&self, host: &str) -> Start {
         let first = self.first.as_ref().and_then(First::nodes).unwrap_or_default();

@@ -1,6 +1,6 @@
 //! `secure`: creates everything that a protected cluster needs: a certificate authority, a
-//! certificate and a `server.properties` for each node, and the account of an administrator. The
-//! files are valid for Apache Kafka too.
+//! certificate and a `server.properties` for each node, a file of settings that all nodes share, and the
+//! account of an administrator.
 //!
 //! `start --secure` does the same for a single machine.
 
@@ -8,14 +8,14 @@ mod cluster;
 mod vault;
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::args::option;
 use super::{Command, Request};
 use crate::failure::{Failure, Outcome};
 use crate::output::print_line;
 use cluster::{Cluster, Start};
-use vault::Vault;
+use vault::{METRICS_TOKEN, SHARED, Vault};
 
 pub(super) fn command() -> Command {
     Command::local(
@@ -26,6 +26,7 @@ pub(super) fn command() -> Command {
     .notes("Call it again with another host to add a node.")
     .example("secure --dir /etc/kalda --hosts kafka1,kafka2,kafka3")
     .args([
+        option("data-dir", "DIRECTORY", "The log directory of the new nodes, as an absolute path. The default is /var/lib/kalda."),
         option("days", "DAYS", "How long the certificates are valid. The default is 825."),
         option("dir", "DIRECTORY", "The directory for the files, with the same path on all nodes.")
             .required(true),
@@ -36,6 +37,10 @@ pub(super) fn command() -> Command {
 
 /// The directory of `start --secure`.
 const LOCAL_DIR: &str = "kalda-secure";
+/// Its log directory, which is also that of a node without settings.
+const LOCAL_DATA: &str = "kalda-data";
+/// The log directory of the packages.
+const DATA_DEFAULT: &str = "/var/lib/kalda";
 /// The port of the controllers.
 const CONTROLLER_PORT: u16 = 9093;
 const DAYS_DEFAULT: u32 = 825;
@@ -53,14 +58,21 @@ fn run(request: &Request) -> Outcome {
         None => DAYS_DEFAULT,
     };
     let hosts = hosts(parsed.value("hosts")?.unwrap_or_default())?;
+    let data = PathBuf::from(parsed.value("data-dir")?.unwrap_or(DATA_DEFAULT));
+    if data.is_relative() {
+        return Err(Failure::usage(
+            "--data-dir: give an absolute path, so that a node finds its data wherever it is started",
+        ));
+    }
     let vault = Vault::open(Path::new(parsed.value("dir")?.unwrap_or_default()), days)?;
     let mut cluster = Cluster::open(&vault.dir, &hosts)?;
     let nodes: Vec<_> = hosts.iter().map(|host| cluster.node(host)).collect();
+    vault.write_new(SHARED, &vault.shared(cluster.size())?)?;
     let mut new = Vec::new();
     for node in &nodes {
         let host = &node.host;
         vault.certify(host, std::slice::from_ref(host))?;
-        let settings = vault.server(node, &cluster.bootstrap_servers());
+        let settings = vault.server(node, &cluster.bootstrap_servers(), &data);
         if vault.write_new(&format!("{host}.properties"), &settings)? {
             new.push(host.clone());
         }
@@ -77,7 +89,7 @@ fn hosts(text: &str) -> Outcome<Vec<String>> {
     let hosts: Vec<String> = hosts.filter(|host| seen.insert(*host)).map(str::to_owned).collect();
     let is_name = |host: &String| {
         let is_letter = |letter: char| letter.is_ascii_alphanumeric() || ".-_:".contains(letter);
-        let is_taken = ["ca", "client", "cluster"].contains(&host.as_str());
+        let is_taken = ["ca", "client", "cluster", "shared"].contains(&host.as_str());
         host.chars().all(is_letter) && !host.starts_with(['.', '-']) && !is_taken
     };
     if let Some(wrong) = hosts.iter().find(|host| !is_name(host)) {
@@ -98,7 +110,7 @@ fn explain(dir: &Path, hosts: &[String], cluster: &Cluster) -> Outcome {
         hosts.iter().map(String::as_str).partition(|host| cluster.start(host) == Start::First);
     print_line(&format!("The files for {} are in {shown}.", hosts.join(", ")))?;
     print_line(&format!(
-        "1. Copy {shown}/HOST.pem, {shown}/HOST.properties and {shown}/ca.pem to each host. Keep the other files here."
+        "1. Copy HOST.pem, HOST.properties, {SHARED} and ca.pem to {shown} on each host. Keep the other files here."
     ))?;
     let file = |hosts: &[&str]| match hosts {
         [host] => format!("{shown}/{host}.properties"),
@@ -120,6 +132,9 @@ fn explain(dir: &Path, hosts: &[String], cluster: &Cluster) -> Outcome {
     }
     let client = format!("--command-config {shown}/client.properties");
     print_line(&format!("3. Administrate with: {client}"))?;
+    print_line(&format!(
+        "4. Let Prometheus read https://HOST:9404/metrics, with ca.pem and the token in {METRICS_TOKEN}."
+    ))?;
     if cluster.is_static() {
         print_line(&format!(
             "The controllers of this cluster are static. New ones vote after: kalda feature upgrade kraft.version=1 {client}"
@@ -141,7 +156,8 @@ pub fn local() -> Result<String, String> {
     names.extend(Some(machine).filter(|name| !name.is_empty() && name != "localhost"));
     vault.certify("localhost", &names).map_err(text)?;
     let file = "localhost.properties";
-    vault.write_new(file, &vault.local_server()).map_err(text)?;
+    let data = std::path::absolute(LOCAL_DATA).map_err(|error| format!("{LOCAL_DATA}: {error}"))?;
+    vault.write_new(file, &vault.local_server(&data).map_err(text)?).map_err(text)?;
     let hosts = ["localhost".to_owned()];
     vault.write_new("client.properties", &vault.client(&hosts)).map_err(text)?;
     let client = vault.dir.join("client.properties");
@@ -211,6 +227,38 @@ mod tests {
         assert_eq!(new.get("controller.quorum.bootstrap.servers"), Some("a:9093,b:9093,c:9093"));
         assert!(!dir.path().join("cluster.properties").exists());
         assert!(Cluster::open(dir.path(), &[]).unwrap().is_static());
+    }
+
+    #[test]
+    fn three_hosts_share_the_settings_of_production_with_a_fourth() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = &dir.path().canonicalize().unwrap().join("clés");
+        secure(dir, "a,b,c");
+        let shared = fs::read_to_string(dir.join(SHARED)).unwrap() + "num.partitions=6\n";
+        fs::write(dir.join(SHARED), &shared).unwrap();
+        secure(dir, "d");
+        assert_eq!(fs::read_to_string(dir.join(SHARED)).unwrap(), shared);
+        assert_eq!(settings(dir, "shared").get("default.replication.factor"), Some("3"));
+        let password = fs::read_to_string(dir.join("admin.password")).unwrap();
+        for host in ["a", "d"] {
+            assert_eq!(settings(dir, host).get("config.include"), dir.join(SHARED).to_str());
+            assert_eq!(settings(dir, host).get("log.dirs"), Some(DATA_DEFAULT));
+            let own = fs::read_to_string(dir.join(format!("{host}.properties"))).unwrap();
+            assert!(!(own + &shared).contains(password.trim()));
+        }
+    }
+
+    #[test]
+    fn a_new_host_gets_the_account_of_plain_that_the_others_have() {
+        let dir = tempfile::tempdir().unwrap();
+        let key = "listener.name.client.plain.sasl.jaas.config";
+        let account =
+            "org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"old\";";
+        let text = format!("node.id=1\nlisteners=CLIENT://:9092\n{key}={account}\n");
+        fs::write(dir.path().join("a.properties"), text).unwrap();
+        secure(dir.path(), "b");
+        assert_eq!(settings(dir.path(), "b").get(key), Some(account));
+        assert_eq!(settings(dir.path(), "shared").get("scram.initial.user"), None);
     }
 
     #[test]

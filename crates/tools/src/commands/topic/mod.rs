@@ -318,6 +318,11 @@ fn delete(request: &Request) -> Outcome {
 async fn views_among(request: &Request, admin: &Admin) -> Outcome<Vec<String>> {
     let (all, mut views) = (kinds::all(admin).await?, Vec::new());
     for (source, kind) in request.words.iter().filter_map(|name| all.get_key_value(name)) {
+        if kind.is_protected() {
+            return Err(Failure::Message(format!(
+                "{source} is protected. Remove its setting deletion.protection first."
+            )));
+        }
         if let Some(view) = kind.views.iter().find(|view| !request.words.contains(view)) {
             return Err(Failure::Message(format!(
                 "The view {view} shows the records of {source}. Delete the view too, or neither."
