@@ -84,7 +84,7 @@ broker:
   minId: 100
 
 # protocol: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL. Without a login, every pod that reaches a node can do everything.
-# A listener without a protocol has the protection of `client`.
+# A listener without a protocol has the protection of `client`. If that has a login, all others need one: with SSL, a certificate.
 listeners:
   client: { name: CLIENT, containerPort: 9092, protocol: PLAINTEXT, sslClientAuth: "" }
   controller: { name: CONTROLLER, containerPort: 9093, protocol: "", sslClientAuth: "" }
@@ -235,7 +235,12 @@ provisioning:
   #   config: { retention.ms: 86400000 }
   topics: []
 
+# If a listener has a login, /metrics needs a token. The chart generates it, in the Secret RELEASE-kalda-metrics.
 metrics:
+  # A Secret with the key token, in place of that one. With Argo CD and `helm template`, there is no token without it.
+  existingSecret: ""
+  # Serves the names of topics, groups and users to every pod that reaches a node, without a token.
+  anonymous: false
   # For the Prometheus operator.
   serviceMonitor: { enabled: false, interval: 30s, labels: {} }
 

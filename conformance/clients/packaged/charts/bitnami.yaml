@@ -22,4 +22,4 @@ provisioning:
   enabled: true
   numPartitions: 3
   topics: [{ name: orders, partitions: 1, replicationFactor: 1, config: { max.message.bytes: 64000, flush.messages: 1 } }]
-metrics: { serviceMonitor: { enabled: true } }
+metrics: { existingSecret: metrics, serviceMonitor: { enabled: true } }

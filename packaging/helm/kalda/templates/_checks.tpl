@@ -31,6 +31,21 @@
 {{- end -}}
 {{- end -}}
 
+{{/* Refuses a listener through which anybody can avoid the login of the clients. One that is open already may stay, because
+it cannot change in place. */}}
+{{- define "kalda.checkListeners" -}}
+{{- $running := include "kalda.setting" (list .kalda.running "listener.security.protocol.map") | splitList "," -}}
+{{- $isChanging := and (ne .Values.listeners.previous.state "closed") (ne .Values.listeners.previous.client.name .Values.listeners.client.name) -}}
+{{- range $listener := .kalda.listeners -}}
+{{- $isOpenAlready := and (has (print .name ":" .protocol) $running) (ne (include "kalda.setting" (list $.kalda.running (printf "listener.name.%s.ssl.client.auth" (lower .name)))) "required") -}}
+{{- $isHidden := and $.Values.networkPolicy.enabled (not .isForClients) -}}
+{{- $isPassing := or (hasPrefix "old-" .portName) (and $isChanging .isForClients) -}}
+{{- if and $.Values.listeners.client.hasLogin (not (or .hasLogin $isOpenAlready $isHidden $isPassing)) -}}
+{{- fail (printf "listeners.%s would let everybody in, although clients must log in: remove its protocol and sslClientAuth%s" .kind (ternary "" ", or set networkPolicy.enabled" (eq .kind "external"))) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Refuses nodes that cannot form a cluster. */}}
 {{- define "kalda.checkNodes" -}}
 {{- $ids := list -}}

@@ -231,6 +231,10 @@ imagePullSecrets:
 - name: KAFKA_CONSOLE_OIDC_CLIENT_SECRET
   valueFrom: { secretKeyRef: { name: {{ . }}, key: client-secret } }
 {{- end }}
+{{- with .kalda.metricsSecret }}
+- name: KAFKA_METRICS_BEARER_TOKEN
+  valueFrom: { secretKeyRef: { name: {{ . }}, key: token } }
+{{- end }}
 - name: POD_NAME
   valueFrom: { fieldRef: { fieldPath: metadata.name } }
 - name: HOST_IP

@@ -262,6 +262,9 @@ log.dirs=/var/lib/kalda/data
 {{- if not (and $serves $root.Values.console.enabled) }}
 metrics.listener=:9404
 {{- end }}
+{{- if $root.Values.metrics.anonymous }}
+metrics.anonymous.enable=true
+{{- end }}
 {{ include "kalda.securitySettings" $root }}
 {{- if $root.Values.tieredStorage.url }}
 remote.log.storage.system.enable=true

@@ -16,7 +16,9 @@
 {{- include "kalda.findRunning" . -}}
 {{- include "kalda.findListeners" . -}}
 {{- include "kalda.checkProtection" . -}}
+{{- include "kalda.checkListeners" . -}}
 {{- include "kalda.checkNodes" . -}}
+{{- include "kalda.findMetricsToken" . -}}
 {{- include "kalda.findWebPorts" . -}}
 {{- include "kalda.findBudget" . -}}
 {{- if include "kalda.has" (list . "SASL") -}}{{- include "kalda.findPasswords" . -}}{{- end -}}
@@ -100,6 +102,11 @@ https://argo-cd.readthedocs.io/en/stable/user-guide/helm/#random-data */ -}}
 {{- if contains "SSL" $model.protocol -}}{{- $_ := set $listener "sslClientAuth" (default $model.sslClientAuth $listener.sslClientAuth) -}}{{- end -}}
 {{- end -}}
 {{- end -}}
+{{- /* TLS alone lets everybody in. */ -}}
+{{- if and (eq (upper (default "" $listener.protocol)) "SSL") (not $listener.sslClientAuth) (ne $kind "client") $values.client.hasLogin -}}
+{{- $isLater := and (eq $kind "external") (has $values.previous.client $all) (not $values.previous.client.hasLogin) -}}
+{{- if not $isLater -}}{{- $_ := set $listener "sslClientAuth" "required" -}}{{- end -}}
+{{- end -}}
 {{- $both := list (set $listener "portName" $kind) -}}
 {{- $previous := index $values.previous $kind -}}
 {{- if and $previous (ne $state "closed") (ne $previous.name $listener.name) -}}
@@ -152,6 +159,23 @@ https://argo-cd.readthedocs.io/en/stable/user-guide/helm/#random-data */ -}}
 {{- if $values.enabled -}}
 {{- $_ := set $.kalda "web" (append $.kalda.web (merge $port (dict "scheme" $scheme "service" $values.service))) -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* `metricsSecret` is the Secret with the token of /metrics, if the nodes get one from the chart. */}}
+{{- define "kalda.findMetricsToken" -}}
+{{- $metrics := .Values.metrics -}}
+{{- $own := include "kalda.ownSettings" .Values -}}
+{{- $isGiven := or (include "kalda.setting" (list $own "metrics.bearer.token")) (contains "METRICS_BEARER_TOKEN" (toJson .Values)) -}}
+{{- $isProtected := or (contains "\"hasLogin\":true" (toJson .kalda.listeners)) (include "kalda.setting" (list $own "authorizer.class.name")) -}}
+{{- if $metrics.existingSecret -}}
+{{- if $metrics.anonymous -}}{{- fail "metrics.anonymous: remove it, or metrics.existingSecret" -}}{{- end -}}
+{{- $_ := set .kalda "metricsSecret" $metrics.existingSecret -}}
+{{- else if or $metrics.anonymous $isGiven (not $isProtected) -}}
+{{- else if .kalda.remembers -}}
+{{- $_ := set .kalda "metricsSecret" (print (include "kalda.fullname" .) "-metrics") -}}
+{{- else if $metrics.serviceMonitor.enabled -}}
+{{- fail "with logins, /metrics needs a token, and each rendering would generate another one: name a Secret with the key token in metrics.existingSecret, or set metrics.anonymous" -}}
 {{- end -}}
 {{- end -}}
 

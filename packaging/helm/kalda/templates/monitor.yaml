@@ -13,6 +13,9 @@ spec:
     {{- range $role := list "controller" "broker" }}
     - port: http-metrics
       interval: {{ $.Values.metrics.serviceMonitor.interval }}
+      {{- with $.kalda.metricsSecret }}
+      authorization: { credentials: { name: {{ . }}, key: token } }
+      {{- end }}
       relabelings:
         - { action: keep, sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component], regex: {{ $role }} }
       {{- if eq (include "kalda.metricsScheme" (list $ $role)) "HTTPS" }}

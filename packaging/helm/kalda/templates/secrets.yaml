@@ -22,6 +22,15 @@ metadata:
 data:
   {{- toYaml .kalda.passwords | nindent 2 }}
 {{- end }}
+{{- if and .kalda.metricsSecret (not .Values.metrics.existingSecret) }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "kalda.metadata" (list . .kalda.metricsSecret $keep) | nindent 2 }}
+data:
+  token: {{ dig "data" "token" (randAlphaNum 32 | b64enc) (lookup "v1" "Secret" $namespace .kalda.metricsSecret) }}
+{{- end }}
 {{- if and (include "kalda.has" (list . "SSL")) (not .Values.tls.existingSecret) }}
 {{- $secret := lookup "v1" "Secret" $namespace (include "kalda.certificates" .) }}
 {{- if .kalda.isArgo }}
