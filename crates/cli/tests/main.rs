@@ -39,5 +39,6 @@ mod single_node;
 mod store;
 mod transactions;
 mod twins;
+mod undo;
 mod usage;
 mod volumes;

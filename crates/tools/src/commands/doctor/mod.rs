@@ -8,6 +8,7 @@ mod listeners;
 mod losses;
 mod machine;
 mod nodes;
+mod settings;
 mod space;
 mod systemd;
 mod work;
@@ -189,6 +190,7 @@ async fn examine(
     checked.extend(work::producers(&state, target).map(|findings| ("Producers", findings)));
     checked.extend(work::blocked(&state, target).map(|findings| ("Blocked work", findings)));
     checked.extend(losses::check(&state, target).map(|findings| ("Lost records", findings)));
+    checked.extend(settings::check(&admin, &state).await.map(|findings| ("Settings", findings)));
     checked.push(machine);
     (report.health, checked)
 }
