@@ -29,9 +29,8 @@ offset.storage.file.filename=offsets
 producer.enable.idempotence=true
 producer.request.timeout.ms=3000
 key.converter=org.apache.kafka.connect.json.JsonConverter
-key.converter.schemas.enable=false
 value.converter=org.apache.kafka.connect.json.JsonConverter
-value.converter.schemas.enable=false
+value.converter.replace.null.with.default=false
 """
 CONNECTOR = """
 name=shop
@@ -211,19 +210,13 @@ def debezium(scene: Scene) -> None:
             raise OSError("PostgreSQL does not respond")
 
     with cluster.running(lake.nodes), serving(server, scene.folder("database"), prepare):
-        call(psql, "CREATE TABLE orders (id int PRIMARY KEY, cents bigint, old text);")
-        call(psql, "INSERT INTO orders SELECT n, n, 'x' FROM generate_series(1, 400) n;")
+        call(psql, "CREATE TABLE orders (id int PRIMARY KEY, cents bigint, old text, price numeric(10, 2), status text DEFAULT 'new');")
+        call(psql, "INSERT INTO orders SELECT n, n, 'x', n / 7.0, NULL FROM generate_series(1, 400) n;")
         lake.configure("create", topic, partitions=3)
         with serving(connect, scene.folder("connect"), lambda: socket.create_connection(("127.0.0.1", rest)).close()):
             change(1000, "cents = {1}")
-            lake.kalda("schema", "infer", topic, "--register")
             lake.configure("alter", topic, *(f"iceberg.{it}" for it in ("mode=schema", "rows=latest", "envelope=debezium")))
             lake.configure("alter", topic, "iceberg.commit.ms=100")
-            schema = json.loads(lake.kalda("schema", "get", f"{topic}-value"))
-            schema["properties"]["after"]["properties"]["note"] = {"type": ["string", "null"]}
-            (scene.directory / "next.json").write_text(json.dumps(schema))
-            lake.kalda("schema", "compatibility", f"{topic}-value", "NONE")
-            lake.kalda("schema", "register", f"{topic}-value", str(scene.directory / "next.json"))
             call(psql, "ALTER TABLE orders ADD note text, DROP old;")
             for number, node in enumerate(lake.nodes * 2):
                 os.kill(pid_of(node), signal.SIGSTOP if number < 3 else signal.SIGKILL)
@@ -237,7 +230,7 @@ def debezium(scene: Scene) -> None:
                     node.await_ready()
                 cluster.await_whole(scene.binary, lake.nodes)
             await_all(lake, topic)
-        query = "SELECT id, cents, coalesce(note, '-') FROM"
+        query = "SELECT id, cents, coalesce(note, '-'), coalesce(price, 0.01), coalesce(status, '-') FROM"
         rows = sorted(call(psql, f"{query} orders").stdout.splitlines())
         expect_rows(lake, topic, f"{query} t", rows)
         expect(lake.spark("rest", lake.catalog, f"{query} lake.kalda.{topic}") == rows, "Spark finds other rows")

@@ -6,7 +6,7 @@ use kalda_client::ConsumedRecord;
 use kalda_extensions::tables::{ERRORS, Envelope, Errors, Mode, Rows};
 use kalda_inspect::schemas::Schemas;
 use kalda_schemas::columns::{Cell, Cells, Columns, Field, Type};
-use kalda_schemas::{Format, SchemaId, Side};
+use kalda_schemas::{Format, SchemaId, SelfDescribed, Side};
 
 use crate::envelope::{self, Event};
 use crate::files::{Finished, NewFile, Plan, Row};
@@ -175,6 +175,12 @@ impl<'a> Converter<'a> {
             }
             _ => self.check_key(record).err(),
         };
+        // A bad row would replace the good row of its key.
+        let is_replacing = settings.rows == Rows::Latest && record.key.is_some();
+        let flaw = flaw.map(|flaw| match flaw {
+            Flaw::Value(why) if is_replacing => Flaw::Table(why),
+            other => other,
+        });
         let flaw = match &flaw {
             Some(Flaw::Value(why)) if settings.errors == Errors::Pause => {
                 return pause(format!("{}: {why}. Set {ERRORS}=keep to go on", place(record)));
@@ -197,7 +203,18 @@ impl<'a> Converter<'a> {
     }
 
     pub(crate) async fn key_json(&mut self, record: &ConsumedRecord) -> Result<Option<String>> {
-        if self.own == Own::Schema { self.lookup.key_json(record).await } else { Ok(None) }
+        match record.key.as_deref().and_then(|key| self.self_described(key)) {
+            Some(key) => Ok(Some(key.payload.to_string())),
+            None if self.own == Own::Schema => self.lookup.key_json(record).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Without an envelope, the topic's subject describes the whole JSON.
+    fn self_described(&self, data: &[u8]) -> Option<SelfDescribed> {
+        let is_expected =
+            self.own == Own::Schema && self.wish.settings.envelope == Envelope::Debezium;
+        is_expected.then(|| SelfDescribed::read(data))?
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -230,6 +247,16 @@ impl<'a> Converter<'a> {
     }
 
     async fn add_decoded(&mut self, head: Head<'_>, value: &[u8]) -> Result<Result<Effect, Flaw>> {
+        if let Some(own) = self.self_described(value) {
+            let translated = self.lookup.of_self_described(&own).and_then(|found| {
+                let data = own.to_avro().map_err(|why| format!("{}: {why}", found.name))?;
+                Ok((found, data))
+            });
+            return match translated {
+                Ok((found, data)) => self.add_message(head, &found, 0, &data),
+                Err(why) => Ok(Err(Flaw::Value(why))),
+            };
+        }
         let framed = lookup::framed(head.record, value, Side::Value);
         let found = match self.lookup.of_value(framed.map(|it| it.id)).await? {
             Ok(found) => found,
@@ -238,22 +265,33 @@ impl<'a> Converter<'a> {
         let (position, mut data) =
             framed.map_or((Some(FIRST_MESSAGE), value), |it| (it.position, it.data));
         let Some(message) = found.schema.message(position, &mut data) else {
-            return Ok(Err(Flaw::Value(format!(
-                "schema {} lacks the message of the value",
-                found.id
-            ))));
+            return Ok(Err(Flaw::Value(format!("{} lacks the message of the value", found.name))));
         };
-        if !self.plans.contains_key(&(found.id, message)) {
-            let plan = self.plan(&found, message)?;
-            self.plans.insert((found.id, message), plan);
-        }
         // Binary data also decodes with a wrong schema, so a guess keeps the bytes.
         let is_guess =
             (framed.is_none() || found.doubt.is_some()) && found.schema.format() != Format::Json;
         let head = Head { bytes: is_guess.then_some(value), schema_id: found.number, ..head };
-        let effect = self
-            .read(head, &found, message, data)
-            .and_then(|effect| self.check_key(head.record).map(|()| effect));
+        self.add_message(head, &found, message, data)
+    }
+
+    fn add_message(
+        &mut self,
+        head: Head<'_>,
+        found: &Found,
+        message: usize,
+        data: &[u8],
+    ) -> Result<Result<Effect, Flaw>> {
+        if !self.plans.contains_key(&(found.id, message)) {
+            let plan = self.plan(found, message)?;
+            self.plans.insert((found.id, message), plan);
+        }
+        let mut effect = self.read(head, found, message, data);
+        // The bytes keep the digits that a double lacks.
+        if effect.is_ok() && self.cells.is_rounded {
+            let bytes = head.record.value.as_deref();
+            effect = self.read(Head { bytes, ..head }, found, message, data);
+        }
+        let effect = effect.and_then(|effect| self.check_key(head.record).map(|()| effect));
         if let (Ok(_), Ok((_, plan))) = (&effect, &self.plans[&(found.id, message)]) {
             self.file.add(plan, &self.cells)?;
             if self.bad_rows.doubt.is_none() {
@@ -271,11 +309,11 @@ impl<'a> Converter<'a> {
         message: usize,
         data: &[u8],
     ) -> Result<Effect, Flaw> {
-        let Found { id, schema, .. } = found;
+        let Found { id, name, schema, .. } = found;
         let (columns, plan) = self.plans[&(*id, message)]
             .as_ref()
-            .map_err(|why| Flaw::Table(format!("schema {id} does not fit the table: {why}")))?;
-        let unfit = |why| Flaw::Value(format!("schema {id}: {why}"));
+            .map_err(|why| Flaw::Table(format!("{name} does not fit the table: {why}")))?;
+        let unfit = |why| Flaw::Value(format!("{name}: {why}"));
         let mut head = Head { type_name: columns.name.as_deref(), ..head };
         if self.wish.settings.envelope == Envelope::None {
             head.begin(self.own, &mut self.cells);
@@ -297,12 +335,10 @@ impl<'a> Converter<'a> {
             None => return Err(Flaw::Value(NO_EVENT.to_owned())),
         };
         if head.effect == Effect::Set && row.lacks_a_value() {
-            // A bad row would replace the only row that has the value.
-            let flaw =
-                if self.wish.settings.rows == Rows::Latest { Flaw::Table } else { Flaw::Value };
-            return Err(flaw(LACKS_A_VALUE.to_owned()));
+            return Err(Flaw::Value(LACKS_A_VALUE.to_owned()));
         }
         head.begin(self.own, &mut self.cells);
+        self.cells.is_rounded = self.event.is_rounded;
         row.append_to(
             &mut self.cells,
             envelope::row_fields(&columns.fields).unwrap_or_default().len(),

@@ -28,12 +28,18 @@ pub(crate) enum Event<'a> {
     Truncate,
 }
 
-/// The fields of the row, among those of the event.
+/// The fields of the row, among those of the event. A document of MongoDB is the one field `after`, with its JSON.
 pub(crate) fn row_fields(fields: &[Field]) -> Option<&[Field]> {
-    match &fields.iter().find(|it| it.name == "after")?.kind {
+    let after = after_field(fields)?;
+    match &after.kind {
         Type::Struct(row) => Some(row),
+        Type::Text => Some(std::slice::from_ref(after)),
         _ => None,
     }
+}
+
+fn after_field(fields: &[Field]) -> Option<&Field> {
+    fields.iter().find(|field| field.name == "after")
 }
 
 /// Sets the cells of an event. An old row that does not fit the columns must not keep a user from mending or deleting it.
@@ -54,17 +60,12 @@ pub(crate) fn read(
 pub(crate) fn open<'a>(fields: &[Field], event: &'a Cells) -> Option<Event<'a>> {
     let mut rest = Part { cells: &event.cells, bytes: &event.bytes };
     let [mut before, mut after, mut operation] = [Part::default(); 3];
+    let row = after_field(fields).filter(|_| row_fields(fields).is_some());
     for field in fields {
         let part = rest.take(&field.kind);
-        match (field.name.as_str(), &field.kind) {
-            ("before", Type::Struct(old))
-                if part.is_row() && Some(&old[..]) == row_fields(fields) =>
-            {
-                before = part
-            }
-            ("after", Type::Struct(own)) if std::ptr::eq(&own[..], row_fields(fields)?) => {
-                after = part
-            }
+        match (field.name.as_str(), row) {
+            ("before", Some(row)) if part.is_row() && field.kind == row.kind => before = part,
+            ("after", Some(row)) if std::ptr::eq(field, row) => after = part,
             ("op", _) => operation = part,
             _ => {}
         }
@@ -80,9 +81,9 @@ pub(crate) fn open<'a>(fields: &[Field], event: &'a Cells) -> Option<Event<'a>> 
 impl Part<'_> {
     /// Appends the values of its `count` fields.
     pub(crate) fn append_to(self, row: &mut Cells, count: usize) {
-        match self.is_row() {
-            true => row.cells.extend(&self.cells[1..]),
-            false => row.cells.extend(std::iter::repeat_n(Cell::Null, count)),
+        match self.cells {
+            [Cell::Struct, values @ ..] | values @ [Cell::Bytes(_)] => row.cells.extend(values),
+            _ => row.cells.extend(std::iter::repeat_n(Cell::Null, count)),
         }
         row.bytes.extend(self.bytes);
     }
@@ -107,7 +108,7 @@ impl Part<'_> {
     }
 
     fn is_row(self) -> bool {
-        self.cells.first() == Some(&Cell::Struct)
+        matches!(self.cells.first(), Some(Cell::Struct | Cell::Bytes(_)))
     }
 
     /// Splits off its first value.

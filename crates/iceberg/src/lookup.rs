@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kalda_client::ConsumedRecord;
 use kalda_inspect::schemas::{SchemaError, Schemas};
-use kalda_schemas::{Format, Framed, Schema, SchemaId, Side, Style, percent};
+use kalda_schemas::{Format, Framed, Guid, Schema, SchemaId, SelfDescribed, Side, Style, percent};
 
 use crate::{Error, Result};
 
@@ -14,6 +14,7 @@ pub(crate) const SCHEMAS_MAX: usize = 200;
 
 /// The reason of a bad row without an id, if its topic's subject cannot stand in.
 pub const NO_SCHEMA: &str = "the value names no schema";
+const OWN_SCHEMA: &str = "the schema in the record";
 /// The registry's code for a schema that does not parse.
 const INVALID: u32 = 42201;
 
@@ -27,6 +28,9 @@ pub(crate) struct Lookup<'a> {
     values: BTreeMap<Option<SchemaId>, Result<Arc<Found>, String>>,
     keys: BTreeMap<SchemaId, Option<KeySchema>>,
     has_key_subject: Option<bool>,
+    /// The schemas that records have brought along, by their text.
+    brought: BTreeMap<String, Result<Arc<Found>, String>>,
+    brought_count: u128,
 }
 
 struct KeySchema {
@@ -38,6 +42,8 @@ struct KeySchema {
 /// The schema of a value.
 pub(crate) struct Found {
     pub(crate) id: SchemaId,
+    /// For messages.
+    pub(crate) name: String,
     pub(crate) number: Option<i64>,
     pub(crate) schema: Arc<Schema>,
     /// Why the producer may have meant another schema.
@@ -55,8 +61,35 @@ pub(crate) fn framed<'a>(
 
 impl<'a> Lookup<'a> {
     pub(crate) fn new(registry: &'a Schemas, topic: &'a str) -> Self {
-        let (values, keys) = Default::default();
-        Self { registry, topic, expects_registry: false, values, keys, has_key_subject: None }
+        let (values, keys, has_key_subject, brought, brought_count) = Default::default();
+        Self {
+            registry,
+            topic,
+            expects_registry: false,
+            values,
+            keys,
+            has_key_subject,
+            brought,
+            brought_count,
+        }
+    }
+
+    /// The schema of a value that has it within. Its id is valid only in this turn.
+    pub(crate) fn of_self_described(
+        &mut self,
+        value: &SelfDescribed,
+    ) -> Result<Arc<Found>, String> {
+        if self.brought.len() >= SCHEMAS_MAX {
+            self.brought.clear();
+        }
+        let found = self.brought.entry(value.schema.to_string()).or_insert_with(|| {
+            self.brought_count += 1;
+            let id = SchemaId::Guid(Guid(self.brought_count.to_be_bytes()));
+            let schema = value.avro_schema().map_err(|why| format!("{OWN_SCHEMA}: {why}"))?;
+            let name = OWN_SCHEMA.to_owned();
+            Ok(Arc::new(Found { id, name, number: None, schema: Arc::new(schema), doubt: None }))
+        });
+        found.clone()
     }
 
     /// The inner error says why there is no schema.
@@ -192,7 +225,7 @@ impl<'a> Lookup<'a> {
                 (self.get(&format!("/schemas/guids/{id}/ids")).await?[0]["id"].as_i64(), None)
             }
         };
-        Ok(Ok(Found { id, number, schema, doubt }))
+        Ok(Ok(Found { id, name: format!("schema {id}"), number, schema, doubt }))
     }
 
     /// Each registry gives out the same numbers. A copy of a topic rightly has those of another subject, so the

@@ -61,6 +61,8 @@ pub struct Field {
     pub number: Option<(String, u64)>,
     /// In Avro, the name of its record, or of the records in its lists and maps.
     pub record: Option<String>,
+    /// The namespace of that record.
+    pub namespace: Option<String>,
     /// Its type.
     pub kind: Type,
 }
@@ -93,6 +95,8 @@ pub struct Cells {
     pub bytes: Vec<u8>,
     /// The number of elements in all lists and maps.
     pub items: usize,
+    /// Whether a double lacks digits of its JSON number.
+    pub is_rounded: bool,
 }
 
 /// The columns of one kind of record.
@@ -260,7 +264,8 @@ impl Field {
     /// A field that only its name identifies.
     #[must_use]
     pub fn new(name: &str, kind: Type) -> Self {
-        Self { name: name.to_owned(), aliases: Vec::new(), number: None, record: None, kind }
+        let (aliases, number, record, namespace) = Default::default();
+        Self { name: name.to_owned(), aliases, number, record, namespace, kind }
     }
 }
 
@@ -269,7 +274,7 @@ impl Cells {
     pub fn clear(&mut self) {
         self.cells.clear();
         self.bytes.clear();
-        self.items = 0;
+        (self.items, self.is_rounded) = (0, false);
     }
 
     /// Appends text or bytes, or null.

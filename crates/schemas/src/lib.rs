@@ -9,6 +9,7 @@ mod avro;
 mod catalog;
 pub mod columns;
 mod comparison;
+mod connect;
 mod frame;
 mod json;
 mod json_schema;
@@ -24,6 +25,7 @@ use std::collections::BTreeMap;
 
 pub use catalog::{Absence, Catalog, NoCatalog};
 pub use comparison::{Change, Incompatibility, Policy};
+pub use connect::SelfDescribed;
 pub use frame::{Framed, Guid, LIKELY_IDS, SchemaId, Side};
 pub use json_schema::Sample;
 pub use limits::{IMPORTS_MAX, SCHEMA_BYTES_MAX};

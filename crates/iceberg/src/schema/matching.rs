@@ -27,6 +27,7 @@ enum Link {
 struct Claim {
     link: Link,
     is_other_record: bool,
+    is_other_namespace: bool,
     is_other_type: bool,
     shared_fields: Reverse<usize>,
     column: usize,
@@ -59,6 +60,7 @@ impl Origins {
                 claims.extend(self.fit(column, field).map(|is_same| Claim {
                     link: self.link(column, field),
                     is_other_record: self.records.get(&column.id) != field.record.as_ref(),
+                    is_other_namespace: self.namespaces.get(&column.id) != field.namespace.as_ref(),
                     is_other_type: !is_same,
                     shared_fields: Reverse(shared_fields(column, field)),
                     column: at,
@@ -90,6 +92,7 @@ impl Origins {
         if let Some(record) = &field.record {
             self.records.entry(column.id).or_insert_with(|| record.clone());
         }
+        self.namespaces.extend(field.namespace.clone().map(|namespace| (column.id, namespace)));
     }
 
     pub(super) fn early_paths(&self, columns: &[Column], fields: &[Field]) -> Paths {

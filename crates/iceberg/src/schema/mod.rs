@@ -43,6 +43,9 @@ pub(crate) struct Origins {
     names: BTreeMap<i32, Vec<String>>,
     /// The Avro record with which a column began.
     records: BTreeMap<i32, String>,
+    /// The namespace that this record had last. It tells two branches of a union with the same name apart.
+    #[serde(default)]
+    namespaces: BTreeMap<i32, String>,
     /// The columns whose strings are JSON.
     json: BTreeSet<i32>,
 }

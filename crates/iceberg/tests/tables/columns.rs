@@ -280,3 +280,38 @@ async fn no_column_has_a_zero_byte_in_its_name() {
         assert_eq!(scene.shown(Json, &schema, json!({"a\0b": 1})).await, "a_b=1");
     }
 }
+
+#[tokio::test]
+async fn a_branch_keeps_its_column_when_another_one_has_its_name() {
+    let scene = Scene::with_schemas().await;
+    let [shop, billing] =
+        ["shop", "billing"].map(|space| record(&format!("{space}.Created"), json!({"id": "int"})));
+    scene.shown(Avro, &avro(json!({"event": ["null", shop]})), json!({"event": null})).await;
+    let wider = avro(json!({"event": ["null", billing, shop]}));
+    for (name, shown) in [("shop.Created", "event.id=1"), ("billing.Created", "event_Created.id=1")]
+    {
+        assert_eq!(scene.shown(Avro, &wider, json!({"event": {name: {"id": 1}}})).await, shown);
+    }
+}
+
+#[tokio::test]
+async fn a_row_keeps_its_bytes_if_a_double_lacks_digits() {
+    let scene = Scene::with_schemas().await;
+    let schema = json!({"properties": {"n": {"type": "number"}}}).to_string();
+    scene.encode("t-value", Json, &schema, &json!({})).await;
+    for (number, has_bytes) in [
+        ("9007199254740993", true),
+        ("1e-400", true),
+        ("9007199254740992", false),
+        ("0.30000000000000004", false),
+        ("0.0", false),
+        (r#""-Infinity""#, false),
+    ] {
+        let row = scene.row_of(Record::to("t").value(format!(r#"{{"n":{number}}}"#))).await;
+        assert_eq!(
+            (row.contains_key("n"), row.contains_key("_kafka_value")),
+            (true, has_bytes),
+            "{row:?}"
+        );
+    }
+}

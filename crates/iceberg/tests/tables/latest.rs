@@ -17,6 +17,13 @@ async fn scene() -> Scene {
     scene
 }
 
+/// For keys with schemas, and values without.
+async fn with_any_values() -> Scene {
+    let mut scene = Scene::with_schemas().await;
+    (scene.wish.settings.rows, scene.wish.settings.errors) = (Rows::Latest, Errors::Continue);
+    scene
+}
+
 async fn offsets(scene: &Scene) -> Vec<i64> {
     let mut all = Vec::new();
     scene
@@ -107,11 +114,56 @@ async fn a_tombstone_also_deletes_an_older_value_that_is_read_later() {
     scene.send(Record::to("t").partition(0).key("k").timestamp(2)).await;
     scene.send(Record::to("t").partition(1).key("bad").value(vec![0xff])).await;
     scene.send(Record::to("t").partition(1).key("k").value("v").timestamp(1)).await;
-    scene.wish.settings.errors = Errors::Pause;
     scene.pause().await;
-    scene.wish.settings.errors = Errors::Keep;
+    scene.wish.settings.errors = Errors::Continue;
     scene.turn().await.unwrap();
     assert_eq!(scene.keys().await, "bad");
+}
+
+#[tokio::test]
+async fn a_value_that_does_not_decode_replaces_no_row() {
+    let scene = scene().await;
+    scene.write(0, "k").await;
+    scene.send(Record::to("t").partition(0).key("k").value(vec![0xff])).await;
+    assert!(scene.pause().await.starts_with("offset 1 of partition 0: the value is no text"));
+    assert_eq!(offsets(&scene).await, [0]);
+}
+
+/// As Connect's `JsonConverter` writes a struct by default.
+fn with_schema(fields: &Value, payload: &Value) -> String {
+    json!({"schema": {"type": "struct", "fields": fields}, "payload": payload}).to_string()
+}
+
+#[tokio::test]
+async fn events_of_debezium_with_their_schema_need_no_subject() {
+    let price = json!({"field": "price", "type": "bytes", "optional": true,
+        "name": "org.apache.kafka.connect.data.Decimal",
+        "parameters": {"scale": "2", "connect.decimal.precision": "10"}});
+    let point = json!({"field": "at", "type": "struct", "name": "io.debezium.data.geometry.Point",
+        "fields": [{"field": "x", "type": "double"}]});
+    let row = json!({"type": "struct", "name": "shop.orders.Value", "fields": [price, point]});
+    let document = json!({"type": "string", "name": "io.debezium.data.Json"});
+    for (kind, after, shown) in [
+        (row, json!({"price": "B88=", "at": {"x": "NaN"}}), "at.x=NaN price=19.99"),
+        (document, json!(r#"{"_id": 1}"#), r#"after={"_id": 1}"#),
+    ] {
+        let mut scene = scene().await;
+        (scene.wish.settings.mode, scene.wish.settings.envelope) =
+            (Mode::Schema, Envelope::Debezium);
+        let mut fields = json!([kind, kind, {"field": "op", "type": "string"}]);
+        for (at, name) in ["before", "after"].into_iter().enumerate() {
+            (fields[at]["field"], fields[at]["optional"]) = (name.into(), true.into());
+        }
+        let event = |id_type: &str, payload: Value| {
+            let key = with_schema(&json!([{"field": "id", "type": id_type}]), &json!({"id": 1}));
+            Record::to("t").partition(0).key(key).value(with_schema(&fields, &payload))
+        };
+        let created = scene.row_of(event("int32", json!({"after": after, "op": "c"}))).await;
+        assert_eq!((&*show(&created), &*created["_kafka_key_json"]), (shown, r#"{"id":1}"#));
+        scene.send(event("int64", json!({"before": after, "op": "d"}))).await;
+        scene.turn().await.unwrap();
+        assert!(offsets(&scene).await.is_empty());
+    }
 }
 
 #[tokio::test]
@@ -184,16 +236,14 @@ async fn compaction_during_the_first_backlog_pauses_the_table() {
 
     // What was compacted before a table began is no loss.
     scene.wish.settings.name = Name::parse("new").unwrap();
-    scene.wish.settings.errors = Errors::Pause;
-    scene.pause().await;
-    scene.wish.settings.errors = Errors::Keep;
-    scene.turn().await.unwrap();
+    for _ in 0..2 {
+        assert!(scene.pause().await.contains("no text in UTF-8"));
+    }
 }
 
 #[tokio::test]
 async fn keys_of_different_messages_differ() {
-    let mut scene = Scene::with_schemas().await;
-    scene.wish.settings.rows = Rows::Latest;
+    let scene = with_any_values().await;
     let schema =
         r#"syntax = "proto3"; message User { int32 id = 1; } message Shop { int32 id = 1; }"#;
     let user = scene.encode("t-key", Protobuf, schema, &json!({"id": 1})).await;
@@ -206,8 +256,7 @@ async fn keys_of_different_messages_differ() {
 
 #[tokio::test]
 async fn keys_of_different_records_differ_whatever_their_namespace() {
-    let mut scene = Scene::with_schemas().await;
-    scene.wish.settings.rows = Rows::Latest;
+    let scene = with_any_values().await;
     for name in ["Customer", "Order", "shop.Customer"] {
         let schema = record(name, json!({"id": "int"})).to_string();
         let key = scene.encode("t-key", Avro, &schema, &json!({"id": 1})).await;
@@ -218,8 +267,7 @@ async fn keys_of_different_records_differ_whatever_their_namespace() {
 
 #[tokio::test]
 async fn a_key_stays_the_same_while_aliases_rename_its_record() {
-    let mut scene = Scene::with_schemas().await;
-    scene.wish.settings.rows = Rows::Latest;
+    let scene = with_any_values().await;
     for names in ["Customer", "Order", "Client Customer", "Sale Order", "Buyer Client", "Buyer"] {
         let names = Vec::from_iter(names.split(' '));
         let mut schema = record(names[0], json!({"id": "int"}));
@@ -242,6 +290,7 @@ async fn events_of_debezium_mend_and_delete_a_row_that_does_not_fit() {
         let mut scene = Scene::with_schemas().await;
         (scene.wish.settings.rows, scene.wish.settings.envelope) =
             (Rows::Latest, Envelope::Debezium);
+        scene.wish.settings.errors = Errors::Continue;
         let event = async |operation: &str, at: Option<&str>| {
             let value = json!({"before": {"at": "soon"}, "after": at.map(|it| json!({"at": it})), "op": operation});
             Record::to("t")

@@ -119,14 +119,15 @@ impl Avro {
         let is_split = all.len() > 1 && !room.is_early();
         let mut add = |index: usize, chosen: Option<usize>| {
             let (kind, step) = self.column(index, chosen, room)?;
-            let record = match self.alternatives(chosen.unwrap_or(index))[..] {
+            let (namespace, record) = match self.alternatives(chosen.unwrap_or(index))[..] {
                 [only] if matches!(self.types[only].kind, Kind::Record(_)) => {
-                    Some(split(self.types[only].name()).1.to_owned())
+                    let (namespace, name) = split(self.types[only].name());
+                    (Some(namespace.to_owned()), Some(name.to_owned()))
                 }
-                _ => None,
+                _ => (None, None),
             };
             let aliases = field.notes.aliases.clone();
-            columns.push(Field { aliases, record, ..Field::new(&field.name, kind) });
+            columns.push(Field { aliases, record, namespace, ..Field::new(&field.name, kind) });
             Ok::<_, String>(step)
         };
         match &self.types[field.index].kind {

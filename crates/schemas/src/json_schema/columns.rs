@@ -1,6 +1,6 @@
 //! JSON with a schema as the values of columns.
 
-use kalda_json::{Map, Value};
+use kalda_json::{Decimal, Map, Number, Value};
 
 use super::{JsonSchema, NOTHING, Node};
 use crate::columns::{Cell, Cells, Field, NESTING_MAX, Room, Type};
@@ -84,8 +84,16 @@ fn cell(kind: &Type, value: &Value, out: &mut Cells) -> Result<(), String> {
             let whole = number.decimal().scaled(0).and_then(|it| it.try_into().ok());
             out.push(Cell::Integer(whole.ok_or_else(wrong)?))
         }
-        (Type::Double, Value::Number(_)) => {
-            out.push(Cell::Float(json::to_float(value).ok_or_else(wrong)?))
+        (Type::Double, _) => {
+            let double = json::to_float(value).ok_or_else(wrong)?;
+            out.is_rounded |= value.as_number().is_some_and(|number| is_rounded(number, double));
+            out.push(Cell::Float(double))
+        }
+        (Type::Timestamp, Value::String(text)) if text == "infinity" => {
+            out.push(Cell::Integer(i64::MAX))
+        }
+        (Type::Timestamp, Value::String(text)) if text == "-infinity" => {
+            out.push(Cell::Integer(-i64::MAX))
         }
         (Type::Date, Value::String(text)) => {
             out.push(Cell::Integer(time::parse_date(text).ok_or_else(wrong)?))
@@ -101,6 +109,12 @@ fn cell(kind: &Type, value: &Value, out: &mut Cells) -> Result<(), String> {
         _ => return Err(wrong()),
     };
     pushed.ok_or_else(limits::undecodable)
+}
+
+/// Whether the double prints as another number. It keeps any 15 digits, unless the number is tiny.
+fn is_rounded(number: &Number, double: f64) -> bool {
+    let may_differ = number.as_str().len() > 15 || !double.is_normal();
+    may_differ && Decimal::parse(&format!("{double:e}")) != Some(number.decimal())
 }
 
 fn expectation(kind: &Type) -> &'static str {
