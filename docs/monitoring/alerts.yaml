@@ -106,7 +106,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.consumergroup }} has not advanced in {{ $labels.topic }}-{{ $labels.partition }} for 10 minutes, where {{ $value }} records wait"
-          action: "Start its consumers. If a record blocks them, stop them and skip it with `kalda group seek`."
+          action: "Start its consumers. If a record blocks them, skip it with `kalda group seek`."
       - alert: KaldaGroupAboveThreshold
         expr: >-
           sum by (consumergroup) (max by (consumergroup, topic, partition) (kalda_consumergroup_lag_records))

@@ -16,6 +16,7 @@ use kalda_model::WallMs;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use crate::java;
 use crate::reader::{ReadError, Reader, Selection, Start, Step, detached};
 use crate::schemas::{Encoded, Schemas};
 
@@ -55,7 +56,7 @@ pub struct HotPartition {
 /// A frequent key.
 #[derive(PartialEq, Debug, Serialize)]
 pub struct HotKey {
-    /// As text, as JSON if it has a schema, or else as `0x` and its bytes. `None` stands for records without a key.
+    /// As text, as JSON if it has a schema, as a number, or else as `0x` and its bytes. `None` stands for records without a key.
     pub key: Option<String>,
     /// Its part of the sample, from 0 to 1.
     pub share: f64,
@@ -184,7 +185,9 @@ fn shown(key: Encoded<'_>, schemas: &Schemas) -> String {
     let whole = match (schemas.decode(key), text) {
         (Some(decoded), _) => decoded.json,
         (None, Some(text)) => text.to_owned(),
-        (None, None) => format!("0x{}", hex::encode(key.data)),
+        (None, None) => {
+            java::number(key.data).unwrap_or_else(|| format!("0x{}", hex::encode(key.data)))
+        }
     };
     match whole.len() > SHOWN_BYTES_MAX {
         true => format!("{}…", &whole[..whole.floor_char_boundary(SHOWN_BYTES_MAX)]),

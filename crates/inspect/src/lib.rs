@@ -21,4 +21,5 @@ pub mod transactions;
 pub mod usage;
 pub mod users;
 
+pub use kalda_filter::java;
 pub use search::{LeaderSearch, RecordFilter};

@@ -2,6 +2,7 @@
 
 use kalda_client::ConsumedRecord;
 use kalda_inspect::dead_letter::Origin;
+use kalda_inspect::java;
 use kalda_inspect::schemas::{Encoded, Schemas};
 use serde_json::{Value, json};
 
@@ -37,6 +38,8 @@ pub(super) fn record(record: &ConsumedRecord, schemas: &Schemas, part: Part) -> 
             let mut shown = data(Some(encoded?.data), part);
             if let Some(why) = schemas.obstacle(encoded?) {
                 shown["undecoded"] = format!("its schema is not available: {why}").into();
+            } else if let Some(digits) = java::number(encoded?.data) {
+                shown["number"] = digits.into();
             }
             Some(shown)
         }

@@ -66,8 +66,9 @@ impl Remembered {
         };
         let text =
             format!("group {name} has members, but does not read the {records} records in {names}");
+        let stop = if group.is_shared { "stop them and " } else { "" };
         let advice = format!(
-            "If the record at offset {offset} of {first} blocks the members, stop them and skip it:"
+            "If the record at offset {offset} of {first} blocks the members, {stop}skip it:"
         );
         let skip = format!(
             "group seek {} -t {}:{} --to {}",

@@ -14,6 +14,8 @@ export interface Data {
   schema?: string;
   /** Why data that names a schema is shown without it. */
   undecoded?: string;
+  /** The digits, if the bytes can be a number of Java's serializers. A search finds them. */
+  number?: string;
 }
 
 /** Beyond these limits, indentation and colours would freeze the page. */
@@ -28,7 +30,7 @@ export function withoutCodes(text: string): string {
 /** One line for a list. */
 export function preview(data: Data | null): ComponentChildren {
   if (!data) return <i class="dim">null</i>;
-  if (data.text === undefined) return <span class="hex">{data.hex!.slice(0, 200).replace(/../g, "$& ")}</span>;
+  if (data.text === undefined) return [data.number && `${data.number} `, <span class="hex">{data.hex!.slice(0, 200).replace(/../g, "$& ")}</span>];
   return data.text === "" ? <i class="dim">empty</i> : withoutCodes(data.text).slice(0, 300);
 }
 
@@ -52,6 +54,7 @@ export function DataView({ name, file, data }: { name: string; file: string; dat
         {name}{" "}
         <small class="dim">
           {kind}
+          {data?.number && `, as a number ${data.number}`}
           {data && `, ${bytes(data.size)}`}
         </small>
         {(json || text?.includes("\x1b")) && (
