@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from fixtures.broker import free_ports
 from fixtures.check import Rig, expect
-from fixtures.cluster import Node, await_whole, running
+from fixtures.cluster import await_whole, running
 
 from . import web_console
 from .cluster_file import Cluster
@@ -53,7 +53,7 @@ def perform(cluster: Cluster, verb: str, *words: str) -> None:
     if verb == "kalda":
         cluster.tool(*words)
         return
-    nodes: list[Node] = [cluster.nodes[int(word) - 1] for word in words]
+    nodes = [cluster.nodes[int(word) - 1] for word in words]
     for node in nodes:
         if verb == "start":
             node.process.wait()

@@ -25,7 +25,7 @@ async function main() {
     page.on("pageerror", (error) => problems.push(String(error)));
     page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
     await firstPage(page);
-    for (const step of [topics, records, schemas, live, produce, lineEnds, resend, since, usage, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone]) {
+    for (const step of [topics, records, schemas, live, produce, lineEnds, resend, deadLetter, since, usage, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone]) {
       try {
         await step(page);
       } catch (error) {
@@ -97,6 +97,8 @@ async function records(page) {
   for (const [search, count] of [
     ["key:customer-7", 11],
     ["$.order=123", 1],
+    ["$.order > 397", 2],
+    ["key=customer-1 time>=2020-01-01T00:00:00Z", 11],
     ["$.items[*].sku=K-3 $.total>390 paid", undefined],
     ["nothing-like-this", 0],
   ]) {
@@ -235,6 +237,17 @@ async function lineEnds(page) {
   assert.equal(String(copy), "a\r\nb\nc\r\nd\r\ne");
 }
 
+async function deadLetter(page) {
+  const headers = Object.entries({ topic: "payments", partition: "0", offset: "0" }).map(([name, value]) => [`__dlq.errors.${name}`, value]);
+  await page.request.post(url + "/api/topics/clicks.eu/records", { data: { headers } });
+  await open(page, "/topics/clicks.eu?q=header:__dlq.errors.topic&open=1");
+  await page.getByRole("button", { name: "Send again" }).click();
+  assert.equal(await page.getByLabel("To topic").inputValue(), "payments");
+  await page.getByRole("dialog").getByRole("button", { name: "Send" }).click();
+  await text(page, "Written to partition");
+  assert.equal(String(execFileSync(kalda, ["consume", "payments", "-b", bootstrap, "-e", "-o", "-1"])), "arrived live\n");
+}
+
 async function since(page) {
   await open(page, `/topics/orders?from=time&at=${Date.UTC(2020, 5, 15, 12)}`);
   await page.locator(".records li").first().waitFor();
@@ -298,6 +311,14 @@ async function reset(page) {
   await dialog.getByLabel("Records (negative: back)").fill("-10");
   await dialog.getByText("repeats 10").first().waitFor();
   await picture(page, "reset");
+  // The group moves behind the preview.
+  execFileSync(kalda, ["group", "seek", "billing", "-b", bootstrap, "--to", "end", "--yes"]);
+  await dialog.getByRole("button", { name: "Apply" }).click();
+  await dialog.getByText("since the preview").waitFor();
+  await dialog.getByText("Afterwards the group has 30 records to read.").waitFor();
+  await dialog.getByLabel("Partition").fill("3");
+  await dialog.getByText("There is no partition 3.").waitFor();
+  await dialog.getByLabel("Partition").fill("");
   await dialog.getByLabel("Move").selectOption("earliest");
   await dialog.getByText("Afterwards the group has 400 records to read.").waitFor();
   await dialog.getByRole("button", { name: "Apply" }).click();

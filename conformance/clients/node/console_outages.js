@@ -15,7 +15,7 @@ const PAGES = {
   "/topics": /lonely\s+available.*orders\s+available/s,
   "/topics/lonely": /about 2 records.*second/s,
   "/topics/orders?live=1": /Waiting for new records/,
-  "/topics/lonely?tab=usage": /Readers and writers\s+since.*customer/s,
+  "/topics/lonely?tab=usage": /Readers and writers\s+since.*Last read: none known.*customer/s,
   "/topics/lonely?tab=partitions": /about 2 records/,
   "/groups": /billing.*\b2\b/s,
   "/groups/billing": /2 records behind/,

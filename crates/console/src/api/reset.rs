@@ -44,6 +44,9 @@ pub(super) async fn preview(call: &Call<'_>, group: &str) -> Result<Value, Failu
         }
     };
     partitions.retain(|at| wanted.partition.is_none_or(|index| index == at.partition));
+    if let (Some(index), true) = (wanted.partition, partitions.is_empty()) {
+        return Err(Failure::missing(&format!("There is no partition {index}.")));
+    }
     let committed = committed.into_iter().map(|(at, it)| (at, it.offset)).collect();
     Ok(json!({ "offsets": reset::preview(&admin, &partitions, &committed, wanted.to).await? }))
 }

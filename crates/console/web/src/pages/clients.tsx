@@ -48,9 +48,9 @@ export function Clients() {
       ) : (
         <>
           <Activity />
-          <Card title="Software">
+          <Card title="Software" extra={<small class="dim">with the connections between brokers</small>}>
             <Table
-              rows={[...software]}
+              rows={[...software].filter(([, open]) => open > 0)}
               id={([name]) => name}
               first="Connections"
               columns={[

@@ -118,7 +118,7 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
             </label>
           )}
         </div>
-        {changes && <Preview changes={changes} />}
+        {changes && <Preview changes={changes} group={group} />}
         {[error, applying.error].map((why) => why && <Problem>{why}</Problem>)}
         {done !== undefined && (
           <p class="done" role="status">
@@ -138,8 +138,10 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
   );
 }
 
-function Preview({ changes }: { changes: Change[] }) {
-  const sum = changes.reduce((sum, it) => sum + it.end - it.new, 0);
+function Preview({ changes, group }: { changes: Change[]; group: Described }) {
+  const moved = new Set(changes.map((it) => `${it.topic} ${it.partition}`));
+  const others = group.partitions.filter((it) => !moved.has(`${it.topic} ${it.partition}`)).map((it) => it.lag);
+  const sum = [...changes.map((it) => it.end - it.new), ...others].reduce((sum: number, lag) => sum + (lag ?? 0), 0);
   return (
     <div class="preview">
       <Table
@@ -159,7 +161,7 @@ function Preview({ changes }: { changes: Change[] }) {
           },
         ]}
       />
-      <p class="dim">Afterwards the group has {many(sum, "record")} to read.</p>
+      <p class="dim">Afterwards the group has {others.includes(null) && "at least "}{many(sum, "record")} to read.</p>
     </div>
   );
 }

@@ -28,7 +28,7 @@ export function Schemas({ query }: { query: URLSearchParams }) {
 }
 
 function Subjects() {
-  const { data, error } = useData<{ subjects: string[]; latest: Latest[] }>("/api/schemas", 15);
+  const { data, error } = useData<{ subjects: string[]; latest: Latest[] }>("/api/schemas", 8);
   const latest = new Map(data?.latest.map((it) => [it.subject, it]));
   const type = (name: string) => TYPES[latest.get(name)?.type ?? ""] ?? "–";
   const [search, setSearch] = useState("");

@@ -65,10 +65,10 @@ export function SettingsTable({ settings }: { settings: Setting[] }) {
             name: "Reason",
             sort: reason,
             cell: (it) => (
-              <>
+              <span class="sentence">
                 {reason(it)}
                 {it.brokers && <small class="dim"> · broker {it.brokers.join(", ")}</small>}
-              </>
+              </span>
             ),
           },
         ]}

@@ -59,7 +59,7 @@ function Clients({ used }: { used: Used }) {
             columns={[
               { name: "Client", sort: (row) => row.clientId, cell: (row) => <span class="name">{row.clientId || "–"}</span> },
               { name: "Role", sort: (row) => row.role, cell: (row) => <Badge tone={row.role === "writer" ? "info" : "quiet"}>{row.role}</Badge> },
-              { name: "User", sort: (row) => row.user, cell: (row) => <span class="sentence">{row.user}</span> },
+              { name: "User", wide: true, sort: (row) => row.user, cell: (row) => <span class="sentence">{row.user}</span> },
               { name: "Library", wide: true, sort: (row) => `${row.library} ${row.version}`, cell: (row) => `${row.library} ${row.version}`.trim() || "–" },
               { name: "Rate", right: true, sort: (row) => row.bytesPerSecond, value: (row) => row.bytesPerSecond, cell: (row) => `${bytes(row.bytesPerSecond)}/s` },
               { name: "Total", right: true, wide: true, sort: (row) => row.bytes, value: (row) => row.bytes, cell: (row) => bytes(row.bytes) },
@@ -77,8 +77,8 @@ function HotKeys({ topic }: { topic: string }) {
   const { data, error, at, reload } = useData<Hot>(path("topics", topic, "keys"), (hot) => (hot.unknown.length ? 5 : 0));
   const rows = data?.partitions.flatMap((hot) => (hot.keys.length ? hot.keys : [undefined]).map((key) => ({ ...hot, key })));
   const again = at && (
-    <button type="button" class="plain" onClick={reload}>
-      Sampled at {moment(at)}. Sample again
+    <button type="button" class="plain" title="Sample again" onClick={reload}>
+      As of {moment(at)} ↻
     </button>
   );
   return (

@@ -11,9 +11,10 @@ use std::sync::Arc;
 use kalda_extensions::calls::usage::{Client, Report, Role, TopicReport};
 use kalda_metadata::TopicImage;
 use kalda_metrics::PerThread;
-use kalda_model::{TopicId, WallMs};
+use kalda_model::{BrokerId, TopicId, WallMs};
 use kalda_partitions::HostedPartition;
 use kalda_protocol::ErrorCode;
+use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
 use parking_lot::Mutex;
 
 use super::broker::Broker;
@@ -85,6 +86,14 @@ impl<'a> Counting<'a> {
         // The table uses 0 for the clients that it has forgotten.
         (BuildHasherDefault::<DefaultHasher>::new().hash_one(&client).max(1), Arc::new(client))
     }
+}
+
+/// Whether another broker fetches as a consumer, to learn the age of a group's lag. That keeps no topic in use.
+pub(crate) fn is_from_broker(cx: &RequestContext) -> bool {
+    let id = cx.caller.client_id.as_deref().and_then(|id| id.parse().ok());
+    id.is_some_and(|id| cx.broker.node.image().brokers.contains_key(&BrokerId(id)))
+        && cx.peer.counted.lock().as_ref().is_some_and(|counted| counted.software.name == "kalda")
+        && cx.access().shows(Operation::ClusterAction, ResourceKind::Cluster, CLUSTER_NAME)
 }
 
 /// The report on one topic with its clients, or on all that the sender may describe.

@@ -32,7 +32,7 @@ use crate::requests::connection::EncodedResponse;
 use crate::requests::dispatch::{Refusal, RequestContext, decode};
 use crate::requests::gate::Admitted;
 use crate::requests::handlers::consumer_quota::ConsumerQuota;
-use crate::requests::usage::Counting;
+use crate::requests::usage::{Counting, is_from_broker};
 use crate::requests::views::SCHEMA_PAUSE;
 use plan::{Outcome, Read};
 use session::{Opening, SessionHandle};
@@ -156,7 +156,7 @@ pub(crate) async fn serve(
         (changed, thread_us) = (reduced, thread_us + search_us);
     }
     changed.iter().for_each(|one| one.count(admitted, is_replica));
-    if !is_replica {
+    if !is_replica && !is_from_broker(&cx) {
         count_usage(&cx, &changed, session.take_due_topics(now_ms));
     }
     let throttle = |len| quota.charge(&cx, admitted, len, thread_us);
