@@ -27,7 +27,9 @@ async function main() {
     await firstPage(page);
     for (const step of [topics, records, schemas, live, produce, lineEnds, resend, deadLetter, since, usage, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone]) {
       try {
+        console.time(step.name);
         await step(page);
+        console.timeEnd(step.name);
       } catch (error) {
         if (pictures) await page.screenshot({ path: path.join(pictures, "failed.png") });
         throw new Error(`${step.name}: ${error.message}\n${problems.join("\n")}`);

@@ -73,9 +73,9 @@ export function Activity() {
           { name: "User", wide: true, sort: (it) => it.user, cell: (it) => it.user },
           { name: "Address", wide: true, sort: (it) => it.address ?? "", cell: (it) => it.address },
           { name: "Connections", right: true, wide: true, sort: (it) => it.connections, cell: (it) => count(it.connections) },
-          { name: "Requests/s", right: true, wide: true, sort: (it) => it.requests, cell: (it) => brief(it.requests) },
-          { name: "Received/s", right: true, sort: (it) => it.receivedBytes, cell: (it) => bytes(it.receivedBytes) },
-          { name: "Sent/s", right: true, sort: (it) => it.sentBytes, cell: (it) => bytes(it.sentBytes) },
+          { name: "Requests/s", right: true, wide: true, sort: (it) => it.requests, cell: (it) => (before ? brief(it.requests) : "–") },
+          { name: "Received/s", right: true, sort: (it) => it.receivedBytes, cell: (it) => bytes(before && it.receivedBytes) },
+          { name: "Sent/s", right: true, sort: (it) => it.sentBytes, cell: (it) => bytes(before && it.sentBytes) },
           {
             name: "Throttled",
             right: true,
