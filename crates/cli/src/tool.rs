@@ -215,6 +215,7 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
         &[],
         "List backups, erasures and other long work, and what has failed",
     ),
+    (Tool::Own("changes"), "changes", &[], "List who changed what and when, and how to undo it"),
     (Tool::Own("store"), "store", &[], "Check the object store, or recover topics from it"),
     (
         Tool::Own("diskless"),
@@ -442,6 +443,7 @@ const EVERYDAY: [(&str, &[&str]); 2] = [
             "partition",
             "cluster",
             "doctor",
+            "changes",
             "top",
             "backup",
         ],

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use serde_json::Value;
+
 use crate::nouns::{OPEN_AUTHORIZER, Shell};
 
 const LONG: Duration = Duration::from_secs(60);
@@ -51,4 +53,65 @@ async fn a_running_group_is_moved_and_its_member_does_not_commit_over_that() {
         member.commit().await.unwrap();
         shell.shows(&format!("group describe {group} --json"), "\"currentOffset\":4,");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_commands_in_the_history_undo_each_change() {
+    let settings = [OPEN_AUTHORIZER, &[("schema.registry.listener", "127.0.0.1:0")]].concat();
+    let shell = Shell::start(&settings).await;
+    std::fs::write(shell.home.path().join("long.avsc"), "\"long\"").unwrap();
+    shell.ok("topic create t -c retention.ms=1h");
+    assert_eq!(shell.call("produce t", "a\nb\n").0, 0);
+    shell.ok("group seek g --new -t t --to 1");
+    shell.ok("acl deny eve read -t t --prefixed");
+    let quota =
+        format!("configs --bootstrap-server {} --user bob", shell.broker.bootstrap_servers());
+    let state = || {
+        let views = ["topic describe t", "group describe g", "user list", "acl list"];
+        let more = ["schema list", &format!("{quota} --describe")].map(|line| shell.ok(line));
+        (views.map(|line| shell.ok(line)), more)
+    };
+    let history = || -> Vec<Value> { serde_json::from_str(&shell.ok("changes --json")).unwrap() };
+    let (before, earlier) = (state(), history().len());
+    for mistake in [
+        "topic create u -p 2",
+        "topic alter t -c retention.ms=2h -c cleanup.policy=compact,delete",
+        "topic alter t -c retention.ms=1s --dry-run",
+        "broker alter --all -c log.retention.ms=5000",
+        "group seek g --to end",
+        "user create bob",
+        "acl allow bob read DescribeConfigs -t t",
+        "acl delete eve read -t t --prefixed --denied",
+        "schema register s long.avsc",
+        &format!("{quota} --alter --add-config producer_byte_rate=1024"),
+    ] {
+        shell.ok(mistake);
+    }
+    let entries = history().split_off(earlier);
+    assert_eq!(
+        Vec::from_iter(entries.iter().map(|entry| entry["change"].as_str().unwrap())),
+        [
+            "created the topic u: partitions=2, replicas=1",
+            "changed the topic t: cleanup.policy (default) -> compact,delete, retention.ms 3600000 -> 7200000",
+            "changed all brokers: log.retention.ms (default) -> 5000",
+            "moved the group g: t-0 1 -> 2",
+            "created the user bob",
+            "set the password for SCRAM-SHA-512 of the user bob",
+            "added the ACL that allows User:bob Read, DescribeConfigs on the topic t",
+            "removed the ACL that denies User:eve Read on each topic that begins with t",
+            "registered the schema with the id 1 under s",
+            "changed the quotas of user bob: producer_byte_rate (default) -> 1024",
+        ]
+    );
+    // The deletion of the user also removes its second password.
+    for entry in
+        entries.iter().rev().filter(|entry| !entry["change"].to_string().contains("password"))
+    {
+        assert_eq!(entry["user"], "User:ANONYMOUS");
+        shell.ok(entry["undo"][0].as_str().unwrap().strip_prefix("kalda ").unwrap());
+    }
+    assert_eq!(state(), before);
+    shell.refuses("topic describe u", "There is no topic u");
+    shell.ok("topic empty t");
+    shell.shows("changes --since 1h-ago --match records", "deleted the records of t-0 before 2");
 }

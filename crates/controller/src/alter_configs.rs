@@ -57,7 +57,10 @@ impl Controller<'_> {
                 let resource = self.resource(asked.resource_type, &asked.resource_name, first)?;
                 Ok((self.incremental_changes(&resource, &asked.configs)?, resource))
             };
-            let note = self.store_note(asked).or_else(|| self.hold_note(asked));
+            let note = self
+                .store_note(asked)
+                .or_else(|| self.hold_note(asked))
+                .or_else(|| self.change_note(asked));
             let decided = note.map_or_else(decide, Ok);
             let (code, message) = match decided {
                 Ok((changes, resource)) => {
@@ -477,7 +480,10 @@ fn check_subscription(name: &str, value: &str) -> Result<(), Refusal> {
 }
 
 /// The definition of a setting, or `None` if it is unknown.
-fn find_key(resource: &ConfigResource, name: &str) -> Result<Option<&'static ConfigKey>, Refusal> {
+pub(crate) fn find_key(
+    resource: &ConfigResource,
+    name: &str,
+) -> Result<Option<&'static ConfigKey>, Refusal> {
     let found = match resource.kind {
         ResourceType::Topic => topic_key(name),
         ResourceType::Broker | ResourceType::BrokerLogger => match listener_dynamic_key(name) {

@@ -9,6 +9,7 @@ mod acls;
 mod alter_configs;
 mod alter_partition;
 pub mod balance;
+mod changes;
 mod client_quotas;
 mod conflicts;
 mod controllers;

@@ -39,7 +39,7 @@ impl Controller<'_> {
             return Retention::of(&sources, old).check(topic, &Retention::of(&sources, Some(new)));
         }
         let is_wanted = new.get(DELETION_PROTECTION).is_some_and(|value| is_true(value));
-        match self.node_without_protection().filter(|_| is_wanted) {
+        match self.image.node_without(KALDA_PROTECTION, self.node).filter(|_| is_wanted) {
             Some(id) => refuse(format!(
                 "{DELETION_PROTECTION} needs this release of Kalda on all nodes, also on node {id}. If it is gone, unregister it."
             )),
@@ -73,15 +73,6 @@ impl Controller<'_> {
             Retention::of(&before, Some(&own))
                 .check(&topic.name, &Retention::of(&after, Some(&own)))
         })
-    }
-
-    /// A node that would delete a protected topic or its records.
-    fn node_without_protection(&self) -> Option<BrokerId> {
-        let brokers = self.image.brokers.values().map(|node| (node.id, &node.features));
-        let others = self.image.controllers.values().filter(|node| node.id != self.node);
-        let mut nodes = brokers.chain(others.map(|node| (node.id, &node.features)));
-        let lacking = nodes.find(|(_, all)| all.iter().all(|one| one.name != KALDA_PROTECTION));
-        lacking.map(|(id, _)| id)
     }
 }
 

@@ -3,6 +3,7 @@
 mod balance;
 mod brokers;
 mod bugs;
+mod changes;
 mod cluster;
 mod conflicts;
 mod disk_space;

@@ -37,7 +37,9 @@ pub use releases::{
     KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_TOPIC_RULES, KALDA_VERSION,
     is_unsupported_release,
 };
-pub use releases::{KALDA_PROTECTION, KALDA_REPLICAS_MAX, KALDA_VIEW_SCHEMAS, REPLICAS_PER_LEVEL};
+pub use releases::{
+    KALDA_CHANGES, KALDA_PROTECTION, KALDA_REPLICAS_MAX, KALDA_VIEW_SCHEMAS, REPLICAS_PER_LEVEL,
+};
 pub use topics::{DISKLESS_ENABLE, PartitionRegistration, TopicImage, TopicsImage};
 pub use views::{VIEW_FILTER, VIEW_SOURCE, View};
 pub use volumes::VolumeNote;

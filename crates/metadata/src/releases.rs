@@ -29,6 +29,8 @@ pub const KALDA_TABLES: &str = "kalda.tables";
 pub const KALDA_TABLE_COLUMNS: &str = "kalda.table.columns";
 /// A feature of a broker whose views decode keys and values, and show no record that they cannot test.
 pub const KALDA_VIEW_SCHEMAS: &str = "kalda.view.schemas";
+/// A feature of a broker or a controller that records changes for `kalda changes`.
+pub const KALDA_CHANGES: &str = "kalda.changes";
 /// A feature of a broker or a controller that enforces `deletion.protection`.
 pub const KALDA_PROTECTION: &str = "kalda.protection";
 /// A feature of a controller that enforces the rules for topics.
@@ -53,6 +55,15 @@ impl Image {
     pub fn unsupported_brokers(&self) -> impl Iterator<Item = BrokerId> {
         let unfenced = self.brokers.values().filter(|it| !it.fenced);
         unfenced.filter(|it| is_unsupported_release(&it.features)).map(|it| it.id)
+    }
+
+    /// A registered broker, or a controller other than `own`, that lacks this feature.
+    #[must_use]
+    pub fn node_without(&self, feature: &str, own: BrokerId) -> Option<BrokerId> {
+        let brokers = self.brokers.values().map(|node| (node.id, &node.features));
+        let others = self.controllers.values().filter(|node| node.id != own);
+        let mut nodes = brokers.chain(others.map(|node| (node.id, &node.features)));
+        nodes.find(|(_, all)| all.iter().all(|one| one.name != feature)).map(|(id, _)| id)
     }
 
     /// Whether `node` and all running brokers are known to be Kalda's. A node of Apache Kafka may pause for

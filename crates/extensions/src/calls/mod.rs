@@ -44,6 +44,8 @@ pub enum Call<'a> {
     Jobs,
     /// Returns the job of a topic's table.
     Table(&'a str),
+    /// Returns the history of changes.
+    Changes,
     /// Returns the life of the cluster.
     Life,
     /// Returns alerts or history.
@@ -106,6 +108,8 @@ impl<'a> Call<'a> {
             Some(Self::Table(topic))
         } else if text == crate::state::life::QUERY {
             Some(Self::Life)
+        } else if text == crate::state::change::QUERY {
+            Some(Self::Changes)
         } else if text == crate::builds::QUERY {
             Some(Self::Builds)
         } else if text == CONTROLLERS_QUERY {
@@ -127,6 +131,7 @@ impl<'a> Call<'a> {
             Self::Store(_) => "Store",
             Self::Losses(losses::Query::List) => "ListLosses",
             Self::Losses(losses::Query::Accept(_)) => "AcceptLosses",
+            Self::Changes => "ListChanges",
             Self::Life => "DescribeLife",
             Self::Controllers => "ListControllers",
             Self::Builds => "ListBuilds",
@@ -149,6 +154,8 @@ impl<'a> Call<'a> {
             Self::Backup(
                 Backup::Credentials | Backup::Mirror | Backup::Paused | Backup::Reserve { .. },
             ) => Right::AlterCluster,
+            // It names all topics, groups and users, with their settings and rights.
+            Self::Changes => Right::AlterCluster,
             // The findings name all topics, and the work loads the store.
             Self::Store(Store::Claim | Store::Begin(_) | Store::Progress { .. }) => {
                 Right::AlterCluster

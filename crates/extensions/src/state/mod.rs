@@ -1,5 +1,6 @@
 //! The state that features keep in settings, with its only parsers and printers.
 
+pub mod change;
 pub mod erasure;
 pub mod hold;
 pub mod life;

@@ -9,7 +9,7 @@ use kalda_protocol::ErrorCode;
 
 use super::dispatch::RequestContext;
 use super::metrics::{clients, topic_bytes};
-use super::{backup, copies, jobs, keys, registry};
+use super::{backup, changes, copies, jobs, keys, registry};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::replicas::{losses, tier};
@@ -30,6 +30,7 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Jobs => Ok(serde_json::json!(jobs::shown(cx)).to_string()),
         Call::Table(topic) => Ok(serde_json::json!(jobs::of_table(cx, topic)).to_string()),
         Call::Life => Ok(serde_json::json!(broker.cluster.history.life(&broker.node)).to_string()),
+        Call::Changes => Ok(serde_json::json!(changes::history(&broker.node)).to_string()),
         Call::Builds => Ok(serde_json::json!(builds(&broker.node)).to_string()),
         Call::Controllers => Ok(controllers(&broker.node)),
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),

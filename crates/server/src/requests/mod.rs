@@ -5,6 +5,7 @@ pub(crate) mod backup;
 pub(crate) mod broker;
 mod broker_settings;
 mod calls;
+mod changes;
 pub(crate) mod client_telemetry;
 pub(crate) mod connection;
 pub(crate) mod console;

@@ -6,6 +6,7 @@ mod args;
 mod backup;
 mod balance;
 mod broker;
+mod changes;
 mod cluster_file;
 mod consume;
 mod diskless;
@@ -59,6 +60,7 @@ static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(|| {
         backup::command(),
         balance::command(),
         broker::command(),
+        changes::command(),
         cluster_file::apply::command(),
         cluster_file::export::command(),
         consume::command(),

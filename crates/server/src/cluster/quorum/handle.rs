@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::failures::Lost;
 use super::writes::Written;
 use super::{ControllerRequest, Deciding};
-use crate::cluster::security::Caller;
+use crate::cluster::security::{Caller, author};
 
 /// An event for the loop.
 pub(super) enum Event {
@@ -246,7 +246,10 @@ impl ControllerHandle {
     ) -> Result<Decided<R::Response>, Unavailable> {
         let decide = move |deciding: &mut Deciding<'_>| {
             deciding.caller = caller;
-            request.decide(deciding, version)
+            let mut decision = request.decide(deciding, version);
+            let author = || author(deciding.caller.as_deref(), deciding.wall_ms);
+            decision.records.extend(deciding.controller.history_of(&decision.records, author));
+            decision
         };
         self.decide(decide).await
     }

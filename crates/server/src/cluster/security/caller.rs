@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use kalda_extensions::state::change::Author;
+use kalda_model::WallMs;
 use kalda_security::{Groups, Identity, Principal};
 
 use super::{LastAllowed, OwnRow};
@@ -27,6 +29,13 @@ impl Caller {
     pub(crate) fn identity(&self) -> Identity<'_> {
         Identity { principal: &self.principal, groups: self.groups.principals() }
     }
+}
+
+/// The author of a change in the history. `caller` is `None` for this node.
+pub(crate) fn author(caller: Option<&Caller>, now_ms: WallMs) -> Author {
+    let user = caller.map_or_else(Principal::node_itself, |caller| caller.principal.clone());
+    let address = caller.map(|caller| caller.address.to_canonical().to_string());
+    Author::new(&user.to_string(), address.unwrap_or_default(), now_ms.0)
 }
 
 /// Where a request arrived.

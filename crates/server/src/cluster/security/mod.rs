@@ -22,7 +22,7 @@ mod warnings;
 pub(crate) use access::{Access, AccessControl, LastAllowed};
 pub(crate) use acting::ActingFor;
 pub(crate) use activity::{Activities, Done, OwnRow, Who};
-pub(crate) use caller::{Caller, ListenerKind};
+pub(crate) use caller::{Caller, ListenerKind, author};
 pub(crate) use catalog_tokens::CatalogTokens;
 pub(crate) use http_login::{HttpLogins, LoggedIn};
 pub(crate) use listener::{ListenerSecurity, needs_certificates, needs_login};

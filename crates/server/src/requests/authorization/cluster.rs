@@ -322,8 +322,9 @@ impl Authorize for DescribeConfigsRequest {
     }
 }
 
-/// A broker writes an order when it has checked the client's right to erase, and notes its store, tables and holds.
-const NOTES: [&str; 4] = [
+/// A broker writes an order when it has checked the client's right to erase, and notes its store, tables, holds and changes.
+const NOTES: [&str; 5] = [
+    kalda_extensions::state::change::NOTE,
     kalda_extensions::settings::ERASE_ORDERS,
     kalda_extensions::state::hold::NOTE,
     kalda_extensions::state::store::NOTE,

@@ -7,6 +7,7 @@ use kalda_protocol::messages::delete_groups::{
 
 use super::group_caller::caller;
 use super::share_group_offsets;
+use crate::requests::changes::offsets;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 impl Handle for DeleteGroupsRequest {
@@ -26,6 +27,12 @@ impl Handle for DeleteGroupsRequest {
                 error_code: error.code(),
                 error_message: None,
             }));
+        }
+        let deleted = results.iter().filter(|result| result.error_code == 0);
+        let deleted = Vec::from_iter(deleted.map(|result| result.group_id.as_str()));
+        if !deleted.is_empty() {
+            let noun = if deleted.len() == 1 { "group" } else { "groups" };
+            offsets::note_text(cx, &format!("deleted the {noun} {}", deleted.join(", "))).await;
         }
         DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }
     }

@@ -15,6 +15,7 @@ use kalda_protocol::messages::delete_records::{
 
 use crate::config::settings::InternalTopic;
 use crate::replicas::tier::tiered_topics;
+use crate::requests::changes;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 /// Means the high watermark (`DeleteRecordsRequest.HIGH_WATERMARK`).
@@ -59,7 +60,8 @@ impl Handle for DeleteRecordsRequest {
             name: topic.name.clone(),
             partitions: topic.partitions.iter().map(&mut result).collect(),
         });
-        let topics = topics.collect();
+        let topics: Vec<_> = topics.collect();
+        changes::note_trims(&cx.broker, &cx.caller, &topics).await;
         DeleteRecordsResponse { topics, ..DeleteRecordsResponse::default() }
     }
 }

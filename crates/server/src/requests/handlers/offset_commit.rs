@@ -10,6 +10,7 @@ use kalda_protocol::messages::offset_commit::{
 
 use super::group_caller::caller;
 use super::topic_ids;
+use crate::requests::changes::offsets;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 impl Handle for OffsetCommitRequest {
@@ -22,6 +23,8 @@ impl Handle for OffsetCommitRequest {
     async fn handle(self, cx: &RequestContext) -> OffsetCommitResponse {
         let group = self.group_id.clone();
         let request = self.clone();
+        let is_move = offsets::is_move(cx, &self);
+        let old = if is_move { Box::pin(offsets::committed(cx, &group)).await } else { None };
         let error = match cx
             .broker
             .coordinators
@@ -29,7 +32,12 @@ impl Handle for OffsetCommitRequest {
             .ask(&cx.broker.coordinators, &group, &caller(cx), request)
             .await
         {
-            Ok(response) => return response,
+            Ok(response) => {
+                if is_move {
+                    Box::pin(offsets::note_move(cx, old, &self, &response)).await;
+                }
+                return response;
+            }
             Err(error) => error,
         };
         let topics = self.topics.into_iter().map(|topic| OffsetCommitResponseTopic {

@@ -4,6 +4,7 @@
 use kalda_protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
 
 use super::group_caller::caller;
+use crate::requests::changes::offsets;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 impl Handle for OffsetDeleteRequest {
@@ -15,6 +16,12 @@ impl Handle for OffsetDeleteRequest {
             .groups
             .ask(&cx.broker.coordinators, &group, &caller(cx), self)
             .await;
+        let deleted = asked.iter().flat_map(|response| &response.topics).flat_map(|topic| {
+            let done = topic.partitions.iter().filter(|partition| partition.error_code == 0);
+            done.map(|partition| format!("{}-{}", topic.name, partition.partition_index))
+        });
+        let deleted = deleted.collect();
+        offsets::note_deletion(cx, &group, deleted).await;
         asked.unwrap_or_else(|error| OffsetDeleteResponse {
             error_code: error.code(),
             ..OffsetDeleteResponse::default()

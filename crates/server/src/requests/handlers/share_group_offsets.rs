@@ -35,6 +35,7 @@ use crate::coordinators::runtime::remote;
 use crate::coordinators::shares::persister;
 use crate::node::in_order::in_order;
 use crate::requests::broker::Broker;
+use crate::requests::changes::offsets;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 impl Handle for DescribeShareGroupOffsetsRequest {
@@ -220,7 +221,7 @@ async fn alter(
     let begin = BeginShareReset { group: group.clone(), topics };
     let state_epoch =
         groups.ask(&cx.broker.coordinators, &group, &caller(cx), begin).await.flatten()?;
-    let mut initialized = Vec::new();
+    let (mut initialized, mut moves) = (Vec::new(), Vec::new());
     let mut responses = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let id = image.topics.by_name(&topic.topic_name).map(|it| it.id);
@@ -234,6 +235,8 @@ async fn alter(
                     let request = InitializeShareState { key, state_epoch, start };
                     let altered = persister::ask(&cx.broker.coordinators, request).await;
                     initialized.extend(altered.is_ok().then_some((topic_id, index)));
+                    let (name, start) = (&topic.topic_name, partition.start_offset);
+                    moves.extend(altered.is_ok().then(|| format!("{name}-{index} to {start}")));
                     altered
                 }
                 None => Err(ErrorCode::UnknownTopicOrPartition),
@@ -253,6 +256,9 @@ async fn alter(
     }
     let done = ShareStateInitialized { group: group.clone(), partitions: initialized };
     groups.ask(&cx.broker.coordinators, &group, &caller(cx), done).await.flatten()?;
+    if !moves.is_empty() {
+        offsets::note_text(cx, &format!("moved the group {group}: {}", moves.join(", "))).await;
+    }
     Ok(AlterShareGroupOffsetsResponse {
         error_message: None,
         responses,
@@ -262,7 +268,12 @@ async fn alter(
 
 impl Handle for DeleteShareGroupOffsetsRequest {
     async fn handle(self, cx: &RequestContext) -> DeleteShareGroupOffsetsResponse {
-        delete(self, cx).await.unwrap_or_else(|error| DeleteShareGroupOffsetsResponse {
+        let group = self.group_id.clone();
+        let result = delete(self, cx).await;
+        let done = result.iter().flat_map(|all| &all.responses).filter(|one| one.error_code == 0);
+        let topics = done.map(|topic| topic.topic_name.clone()).collect();
+        offsets::note_deletion(cx, &group, topics).await;
+        result.unwrap_or_else(|error| DeleteShareGroupOffsetsResponse {
             error_code: error.code(),
             error_message: Some(error.message().to_owned()),
             ..DeleteShareGroupOffsetsResponse::default()

@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::cluster::peer::Peers;
 use crate::cluster::security::Caller;
 use crate::requests::broker::Broker;
+use crate::requests::changes;
 pub(crate) use batches::check_batch;
 use copy::{LocalCopy, Snapshot};
 pub(crate) use http::respond;
@@ -97,7 +98,11 @@ async fn serve(broker: &Arc<Broker>, caller: &Caller, request: Request) -> Resul
     };
     let decided = decide(snapshot).await?;
     if !decided.decision.records.is_empty() {
-        return change(broker, &request, decided).await;
+        let response = change(broker, &request, decided).await?;
+        if response.status < 300 {
+            changes::note(broker, caller, changes::of_registry(&request, &response)).await;
+        }
+        return Ok(response);
     }
     let Decision { response, certainty, .. } = decided.decision;
     // An old copy keeps producers and consumers going. But it cannot say that something is missing, or

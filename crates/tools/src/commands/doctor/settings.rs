@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::Admin;
-use kalda_client::admin::{ConfigResource, ResourceType};
+use kalda_client::admin::{ConfigResource, ConfigSource, ResourceType};
 use kalda_inspect::health::{ClusterState, from_each};
 use kalda_model::BrokerId;
 
@@ -61,12 +61,18 @@ pub(super) async fn check(admin: &Admin, state: &ClusterState) -> Option<Vec<Fin
         async move {
             let broker = ConfigResource { kind: ResourceType::Broker, name: id.to_string() };
             // A broker that does not respond is a finding about its address.
-            let all = admin.describe_configs(&broker).await.ok()?;
-            Some(Values::from_iter(all.into_iter().map(|setting| (setting.name, setting.value))))
+            admin.describe_configs(&broker).await.ok()
         }
     });
-    let described = described.await.into_iter().filter_map(|(id, values)| Some((id, values?)));
-    let brokers = BTreeMap::from_iter(described);
+    let described = described.await;
+    // Defaults differ between releases, and no file can be corrected for that.
+    let given = described.values().flatten().flatten();
+    let given = given.filter(|setting| setting.source != ConfigSource::Default);
+    let given = BTreeSet::from_iter(given.map(|setting| &setting.name));
+    let brokers = BTreeMap::from_iter(described.iter().filter_map(|(id, all)| {
+        let all = all.as_ref()?.iter().filter(|setting| given.contains(&setting.name));
+        Some((*id, all.map(|setting| (setting.name.clone(), setting.value.clone())).collect()))
+    }));
     (brokers.len() > 1).then(|| differences(&brokers))
 }
 

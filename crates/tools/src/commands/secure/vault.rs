@@ -115,6 +115,7 @@ controller.listener.names=CONTROLLER
 inter.broker.listener.name=NODE
 listener.security.protocol.map=CLIENT:SASL_SSL,CONTROLLER:SSL,NODE:SSL
 ssl.client.auth=required
+listener.name.client.ssl.client.auth=none
 log.dirs={}
 
 {}",
@@ -177,7 +178,7 @@ log.dirs={}
                 ScramCredential::from_password(mechanism, password, salt, ITERATIONS_DEFAULT);
             let user = HashedUser { name: ADMIN.to_owned(), mechanism, credential };
             text += &format!(
-                "\n# The hash of the administrator's first password. Change it with: kalda user alter {ADMIN}\nscram.initial.user={user}\n"
+                "\n# The hash of the administrator's first password. Change it with: kalda user alter admin --password-file FILE\nscram.initial.user={user}\n"
             );
         }
         Ok(text)

@@ -1,0 +1,77 @@
+//! The entries for topics that are created, resized or deleted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kalda_extensions::settings::is_topic_state;
+use kalda_extensions::state::change::{Change, Kind, command};
+use kalda_metadata::{ConfigMap, ResourceType};
+use kalda_model::TopicId;
+use kalda_protocol::stored::metadata::MetadataRecord;
+
+use crate::Controller;
+
+impl Controller<'_> {
+    pub(super) fn topic_changes(&self, records: &[MetadataRecord]) -> Vec<Change> {
+        let (mut created, mut removed) = (BTreeMap::<TopicId, &str>::new(), Vec::new());
+        // The new number of partitions, and the replicas of one of them.
+        let mut shapes = BTreeMap::<TopicId, [usize; 2]>::new();
+        let mut settings = BTreeMap::<&str, ConfigMap>::new();
+        for record in records {
+            match record {
+                MetadataRecord::Topic(topic) => drop(created.insert(topic.topic_id, &topic.name)),
+                MetadataRecord::RemoveTopic(topic) => {
+                    removed.extend(self.image.topics.by_id(topic.topic_id));
+                }
+                MetadataRecord::Partition(partition) => {
+                    let count = usize::try_from(partition.partition_id).unwrap_or(0) + 1;
+                    let shape = shapes.entry(partition.topic_id).or_default();
+                    *shape = [shape[0].max(count), partition.replicas.len()];
+                }
+                MetadataRecord::Config(config)
+                    if config.resource_type == ResourceType::Topic as i8 =>
+                {
+                    let pair = config.value.clone().map(|value| (config.name.clone(), value));
+                    settings.entry(&config.resource_name).or_default().extend(pair);
+                }
+                _ => {}
+            }
+        }
+        let mut changes = Vec::new();
+        let mut add = |name: &str, text: String, undo| {
+            changes
+                .extend((!self.is_of_nodes(name)).then(|| Change::new(Kind::Topics, &text, undo)));
+        };
+        for (id, shape @ [count, _]) in shapes {
+            let known = self.image.topics.by_id(id).map(|topic| &*topic.name);
+            let Some(name) = created.get(&id).copied().or(known) else { continue };
+            // A shrink replaces a topic with another one of the same name.
+            match self.image.topics.by_name(name).map(|old| old.partitions.len()) {
+                None => {
+                    let all = described(shape, &settings.remove(name).unwrap_or_default());
+                    let undo = vec![command("topic delete", &[name], [])];
+                    add(name, format!("created the topic {name}: {all}"), undo);
+                }
+                Some(old) if old < count || created.contains_key(&id) => {
+                    let text = format!("changed the partitions of {name}: {old} -> {count}");
+                    add(name, text, Vec::new());
+                }
+                Some(_) => {}
+            }
+        }
+        let replaced = BTreeSet::from_iter(created.into_values());
+        for topic in removed.into_iter().filter(|topic| !replaced.contains(&*topic.name)) {
+            let replicas =
+                topic.partitions.values().next().map_or(0, |one| one.replication_factor());
+            let all = described([topic.partitions.len(), replicas], &self.settings_of(&topic.name));
+            add(&topic.name, format!("deleted the topic {}: {all}", topic.name), Vec::new());
+        }
+        changes
+    }
+}
+
+/// What an operator needs to create the topic again. No setting of a topic is secret.
+fn described([partitions, replicas]: [usize; 2], settings: &ConfigMap) -> String {
+    let own = settings.iter().filter(|(name, _)| !is_topic_state(name));
+    let own: String = own.map(|(name, value)| format!(", {name}={value}")).collect();
+    format!("partitions={partitions}, replicas={replicas}{own}")
+}
