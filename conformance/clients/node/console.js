@@ -380,7 +380,7 @@ async function keyboard(page) {
 async function phone(page) {
   await page.setViewportSize({ width: 390, height: 800 });
   const places = ["/", "/topics", "/topics/orders?from=oldest", "/topics/orders?from=offset&at=7", "/topics/orders?from=time&at=1"];
-  places.push("/topics/orders?key=customer-3", "/topics/orders?tab=partitions", "/topics/orders?tab=settings", "/topics/orders?tab=usage", "/groups", "/groups/billing", "/settings", "/transactions", "/moves", "/clients");
+  places.push("/topics/orders?key=customer-3", "/topics/orders?tab=partitions", "/topics/orders?tab=settings", "/topics/orders?tab=usage", "/groups", "/groups/billing", "/settings", "/transactions", "/changes", "/moves", "/clients");
   for (const place of places) {
     await open(page, place);
     // The command is what it claims to be.

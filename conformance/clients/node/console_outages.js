@@ -24,6 +24,7 @@ const PAGES = {
   "/moves": /No partition is moving/,
   "/jobs": /No job is open/,
   "/transactions": /No transaction is open/,
+  "/changes": /created the topic lonely/,
   "/access": /root/,
   "/settings": /broker 1, 2, 3/,
 };

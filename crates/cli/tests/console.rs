@@ -217,6 +217,8 @@ async fn a_change_is_refused_if_what_its_page_showed_has_changed() {
     assert_refused(seek(0).await, 409, "since the preview");
     seek(2).await.unwrap();
     assert_refused(seek(2).await, 409, "since the preview");
+    let history = console.get("changes").await["entries"].to_string();
+    assert!(history.contains("deleted the topic t"), "{history}");
 }
 
 #[tokio::test]

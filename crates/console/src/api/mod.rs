@@ -3,6 +3,7 @@
 mod access;
 mod balance;
 mod brokers;
+mod changes;
 mod cluster;
 mod encoding;
 mod failure;
@@ -130,6 +131,7 @@ where
         (Method::GET, ["history"]) => watch::history(&call).await,
         (Method::GET, ["balance"]) => balance::status(&call).await,
         (Method::GET, ["moves"]) => cluster::moves(&call).await,
+        (Method::GET, ["changes"]) => changes::list(&call).await,
         (Method::GET, ["jobs"]) => jobs::list(&call).await,
         (Method::GET, ["backup"]) => jobs::backup(&call).await,
         (Method::GET, ["mirror"]) => jobs::mirror(&call).await,

@@ -4,6 +4,7 @@ import { type Session, get, post, useData, useOutdated } from "./api";
 import { Dialogs } from "./dialog";
 import { duration } from "./format";
 import { Access } from "./pages/access";
+import { Changes } from "./pages/changes";
 import { Clients } from "./pages/clients";
 import { Cluster } from "./pages/cluster";
 import { Group } from "./pages/group";
@@ -31,6 +32,7 @@ const PAGES = [
   ["moves", "Moves", "m", "M4 8h14l-3-3M20 16H6l3 3"],
   ["jobs", "Jobs", "j", "M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16ZM12 8v4l3 2"],
   ["transactions", "Transactions", "x", "M5 12l4 4L19 6"],
+  ["changes", "Changes", "n", "M8 5 4 9l4 4M4 9h10a5 5 0 0 1 0 10h-3"],
   ["access", "Access", "a", "M6 11h12v9H6zM9 11V8a3 3 0 0 1 6 0v3"],
   ["settings", "Settings", "s", "M4 7h9M17 7h3M4 17h3M11 17h9M15 5v4M9 15v4"],
 ] as const;
@@ -45,6 +47,7 @@ function page({ parts, query }: Place) {
   if (kind === "moves") return <Moves />;
   if (kind === "jobs") return <Jobs />;
   if (kind === "transactions") return <Transactions />;
+  if (kind === "changes") return <Changes />;
   if (kind === "access") return <Access />;
   if (kind === "settings") return <Settings />;
   return <Empty title="There is no such page" />;

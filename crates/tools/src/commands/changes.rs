@@ -1,7 +1,7 @@
 //! `changes`, which Kafka does not have: lists who changed what and when, with the commands that reverse it.
 
-use kalda_client::Admin;
-use kalda_extensions::state::change::{self, ENTRIES_MAX, Entry, History, Kind, QUERY};
+use kalda_extensions::state::change::{self, ENTRIES_MAX, Entry, History, Kind};
+use kalda_inspect::changes::history;
 use serde_json::{Value, json};
 
 use super::args::{formats, option};
@@ -36,8 +36,10 @@ fn run(request: &Request) -> Outcome {
     let wrong = || Failure::usage("--since takes an age such as 1h-ago, or a time.");
     let since = parsed.value("since")?.map(|text| moment_ms(text).ok_or_else(wrong));
     let (since_ms, word) = (since.transpose()?.unwrap_or(i64::MIN), parsed.value("match")?);
-    let History { entries, is_recorded } =
-        request.connected(async |client| history(&client.admin()).await)?;
+    let none = "No broker keeps a history: they run Apache Kafka or an earlier release of Kalda.";
+    let History { entries, is_recorded } = request
+        .connected(async |client| Ok(history(&client.admin()).await?))?
+        .ok_or_else(|| Failure::Message(none.to_owned()))?;
     for kind in Kind::ALL {
         let own = Vec::from_iter(entries.iter().filter(|entry| entry.change.kind == kind));
         if own.len() >= ENTRIES_MAX && own[0].author.time_ms > since_ms {
@@ -63,23 +65,6 @@ fn run(request: &Request) -> Outcome {
         return Err(Failure::Code(INCOMPLETE));
     }
     Ok(())
-}
-
-/// The history of the broker with the newest entry. Another one may not have the latest metadata.
-async fn history(admin: &Admin) -> Outcome<History> {
-    let (mut all, mut failure) = (Vec::new(), None);
-    for node in admin.nodes().await? {
-        match admin.query_kalda(node.id, QUERY).await {
-            Ok(text) => all.extend(serde_json::from_str::<History>(&text)),
-            Err(error) => failure = Some(error),
-        }
-    }
-    let newest = |history: &History| history.entries.last().map(|entry| entry.author.time_ms);
-    all.into_iter().max_by_key(newest).ok_or_else(|| {
-        let text =
-            "No broker keeps a history: they run Apache Kafka or an earlier release of Kalda.";
-        failure.map_or_else(|| Failure::Message(text.to_owned()), Failure::from)
-    })
 }
 
 /// The options with which a command reaches the same cluster, whatever profile is in use by then.
