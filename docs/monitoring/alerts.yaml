@@ -152,6 +152,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is about to refuse new producers"
           action: "Let applications reuse their producers, raise `producer.state.max.bytes`, or lower `producer.id.expiration.ms`."
+      - alert: KaldaReplicasUnloaded
+        expr: kalda_unloaded_replicas > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no memory for {{ $value }} replicas of {{ $labels.topic }}"
+          action: "Give it more memory and restart it, or delete the topic."
       - alert: KaldaLostRecords
         expr: kalda_loss_timestamp_seconds > 0
         for: 1m

@@ -272,6 +272,10 @@ async fn a_group_of_any_kind_is_deleted_when_it_has_no_members() {
     console.await_page("groups", |it| it["groups"].as_array().unwrap().len() == 4).await;
     let members = |page: &Value| json!([0, 1, 2, 3].map(|at| &page["groups"][at]["members"]));
     console.await_page("groups", |it| members(it) == json!([0, 1, 1, 1])).await;
+    console.fill("t", 0);
+    let lags = |page: &Value| json!([0, 1, 3].map(|at| &page["groups"][at]["lag"]));
+    console.await_page("groups", |it| lags(it) == json!([2, 2, 2])).await;
+    assert!(console.tool("group describe streams --json").contains(r#""offsetLag":2"#));
     let delete = async |group| console.post(&format!("groups/{group}/delete"), json!({})).await;
     for group in ["consumer", "share", "streams"] {
         assert_refused(delete(group).await, 409, "stop them first");

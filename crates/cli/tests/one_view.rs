@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use kalda_client::{Client, Environment, Record, TopicPartition, http};
+use kalda_protocol::messages::api_versions::ApiVersionsRequest;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -300,7 +301,7 @@ fn all_surfaces_agree_in_each_broken_state() {
     let lags = [Some(2), Some(7), Some(6)];
     cluster.expect(&healthy, lags);
 
-    // A frozen node takes the only replica of solo-0 with it. Ten other partitions have three replicas.
+    // A frozen node takes the only replica of solo-0 with it. The ten other partitions have three replicas.
     cluster.nodes[&3].signal(Signal::STOP);
     let frozen = State { health: "unavailable", up: &[1, 2], leaderless: 1, under_replicated: 11 };
     cluster.expect(&frozen, [None, lags[1], lags[2]]);
@@ -338,4 +339,30 @@ fn all_surfaces_agree_in_each_broken_state() {
     assert_eq!(cluster.console("alerts")["silent"], json!([3]));
     let search = cluster.console("transactions?hanging=1");
     assert!(search["gaps"].to_string().contains("solo-0"), "{search}");
+}
+
+#[test]
+fn a_broker_that_refuses_connections_is_degraded() {
+    let home = tempfile::tempdir().unwrap();
+    let (data, settings) =
+        (home.path().join("data"), [("max.connections", "20"), ("metrics.listener", "")]);
+    let broker = Broker::start(data.to_str().unwrap(), &home.path().join("log"), &settings);
+    let connect = || {
+        let mut client = crate::client::Client::try_connect(broker.address).ok()?;
+        client.try_call(0, &ApiVersionsRequest::default()).is_ok().then_some(client)
+    };
+    for (tool, start) in [("cluster health", "degraded"), ("doctor", "Too many connections")] {
+        expect(tool, true, || {
+            assert!(Vec::from_iter(std::iter::from_fn(connect).take(21)).len() <= 20);
+            let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
+            let output = command
+                .args(tool.split(' '))
+                .args(["-b", &broker.address.to_string()])
+                .output()
+                .unwrap();
+            let line = format!("{start}: broker 1 refuses connections: max.connections is reached");
+            output.status.code() == Some(1)
+                && String::from_utf8_lossy(&output.stdout).contains(&line)
+        });
+    }
 }

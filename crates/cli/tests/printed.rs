@@ -18,7 +18,7 @@ const SOURCES: [(&str, &str, &str); 7] = [
     ("crates", "rs", r"`kalda ([a-z][^`\n]*)`"),
     ("crates", "rs", r#"(?:: |\\n +)kalda ([a-z][^"\\\n]*)"#),
     ("crates/tools/src/commands/doctor", "rs", r#"\.command\(\s*(?:&format!\(\s*)?"([^"]*)""#),
-    ("crates/console/src/watch", "rs", r#"let command = (?:format!\()?"([^"]*)""#),
+    ("crates/console/src/watch", "rs", r#"let (?:command|fix) =\s*(?:format!\(\s*)?"([^"]*)""#),
     (
         "crates/console/web/src",
         "tsx",

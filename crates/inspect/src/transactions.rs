@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::admin::{ProducerState, TopicDescription, TransactionFilter};
-use kalda_client::{Admin, ErrorCode, Result};
+use kalda_client::{Admin, Error, ErrorCode, Result};
 use kalda_model::{BrokerId, TopicPartition};
 use tokio::task::JoinSet;
 
@@ -106,10 +106,15 @@ pub async fn search(admin: &Admin, topics: &[TopicDescription], now_ms: i64) -> 
             });
         }
     }
-    let mut old = Vec::new();
+    let (mut old, mut may_retry) = (Vec::new(), true);
     for (described, leader, batch) in asked.join_all().await {
         let described = described.inspect_err(|error| search.skip(failure(leader, error), batch));
-        for (partition, states) in described.unwrap_or_default() {
+        for (partition, mut states) in described.unwrap_or_default() {
+            // The leader may have just moved. After one retry in vain, the others would wait as long.
+            if may_retry && states.as_ref().is_err_and(Error::is_retriable) {
+                states = admin.describe_producers(&partition, None).await;
+                may_retry = states.is_ok();
+            }
             match states {
                 Ok(states) => old.extend(older_than(now_ms - OPEN_MS_MAX, &partition, states)),
                 Err(error) => search.skip(failure(leader, &error), [partition]),

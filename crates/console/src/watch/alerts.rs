@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kalda_inspect::health::alerts::UNLOADED;
 use serde_json::{Value, json};
 
 use super::groups::Remembered;
@@ -85,6 +86,7 @@ impl Rules {
         all.extend(tier(measured));
         all.extend(lost_records(measured));
         all.extend(producer_ids(measured));
+        all.extend(measured.unloaded.iter().map(unloaded));
         all.extend(measured.failed_jobs.iter().map(failed_job));
         self.groups.retain(|name, _| measured.groups.contains_key(name));
         for (name, group) in &measured.groups {
@@ -177,6 +179,16 @@ fn lost_records(measured: &Measured) -> Option<Alert> {
     })
 }
 
+fn unloaded((topic, count): &(String, f64)) -> Alert {
+    let text = format!(
+        "{count} replicas of {topic} are not served, because their broker has no memory for them"
+    );
+    let found = alert(UNLOADED, topic, text, "doctor".to_owned());
+    let advice = "Give the broker more memory and restart it, or delete the topic:";
+    let fix = format!("topic delete {topic}");
+    Alert { is_critical: true, ..found.advising(advice, &fix) }
+}
+
 fn failed_job((kind, topic): &(String, String)) -> Alert {
     let subject = if topic.is_empty() { kind.clone() } else { format!("{kind} in {topic}") };
     alert("JobFailed", &subject, format!("the {subject} fails"), "jobs".to_owned())
@@ -186,10 +198,8 @@ fn partitions(measured: &Measured, all: &mut Vec<Alert>) {
     for id in &measured.fenced {
         let down =
             alert("BrokerDown", id, format!("broker {id} is down"), "cluster health".to_owned());
-        all.push(down.advising(
-            "Start it. If it is gone for good:",
-            &format!("cluster unregister --id {id}"),
-        ));
+        let fix = format!("cluster unregister --id {id}");
+        all.push(down.advising("Start it. If it is gone for good:", &fix));
     }
     let Measured { leaderless, under_min_isr, .. } = measured;
     if leaderless.count > 0.0 {
@@ -198,23 +208,22 @@ fn partitions(measured: &Measured, all: &mut Vec<Alert>) {
             count(leaderless),
             names(leaderless)
         );
-        let found =
-            alert("LeaderlessPartitions", "", text, "partition list --unavailable".to_owned());
+        let command = "partition list --unavailable".to_owned();
+        let found = alert("LeaderlessPartitions", "", text, command);
         let advice = format!(
             "{} Or let another replica lead, which can lose records:",
             bring_back(leaderless)
         );
-        all.push(Alert {
-            is_critical: true,
-            ..found.advising(&advice, "partition elect --all --unclean")
-        });
+        let fix = "partition elect --all --unclean";
+        all.push(Alert { is_critical: true, ..found.advising(&advice, fix) });
     }
     if under_min_isr.count > 0.0 {
         let (count, names) = (count(under_min_isr), names(under_min_isr));
         let text = format!(
             "{count} under min.insync.replicas, so producers with acks=all get errors in {names}"
         );
-        let found = alert("UnderMinIsr", "", text, "partition list --under-min-isr".to_owned());
+        let command = "partition list --under-min-isr".to_owned();
+        let found = alert("UnderMinIsr", "", text, command);
         let advice = format!("{} If that does not help:", bring_back(under_min_isr));
         all.push(Alert { is_critical: true, ..found.advising(&advice, "doctor") });
     }
@@ -381,6 +390,14 @@ mod tests {
                 .unwrap()
                 .text
                 .ends_with("t-1 (offsets 3 to 9) and 1 more")
+        );
+    }
+
+    #[test]
+    fn replicas_without_memory_are_an_alert() {
+        assert_eq!(
+            fires(4, |_| Measured::of("kalda_unloaded_replicas{topic=\"t\"} 9\n")),
+            [UNLOADED]
         );
     }
 

@@ -69,14 +69,14 @@ impl Remembered {
         let advice = format!(
             "If the record at offset {offset} of {first} blocks the members, stop them and skip it:"
         );
-        let skip = format!(
+        let fix = format!(
             "group seek {} -t {}:{} --to {}",
             quoted(name),
             first.topic,
             first.partition,
             offset + 1
         );
-        Some(found(text).advising(&advice, &skip))
+        Some(found(text).advising(&advice, &fix))
     }
 
     fn growing(&self, now_ms: i64, name: &str, group: &Group) -> Option<Alert> {
@@ -88,9 +88,9 @@ impl Remembered {
                 let text = format!(
                     "group {name} is {minutes} min behind in {names}, and falls back further"
                 );
-                let allow = format!("group alter {} -c {}=3600000", quoted(name), Threshold::MS);
+                let fix = format!("group alter {} -c {}=3600000", quoted(name), Threshold::MS);
                 of_group("GrowingLag", name, text)
-                    .advising("Add consumers. If this group may be an hour behind:", &allow)
+                    .advising("Add consumers. If this group may be an hour behind:", &fix)
             })
     }
 }
@@ -123,14 +123,13 @@ fn above_threshold(name: &str, group: &Group) -> Option<Alert> {
 }
 
 fn of_group(rule: &'static str, name: &str, text: String) -> Alert {
-    alert(rule, name, text, format!("group describe {}", quoted(name)))
+    let command = format!("group describe {}", quoted(name));
+    alert(rule, name, text, command)
 }
 
 fn without_members(alert: Alert, name: &str) -> Alert {
-    alert.advising(
-        "Start its consumers. If it is abandoned:",
-        &format!("group delete {}", quoted(name)),
-    )
+    let fix = format!("group delete {}", quoted(name));
+    alert.advising("Start its consumers. If it is abandoned:", &fix)
 }
 
 fn is_older(behind: &Behind, ms: i64) -> bool {

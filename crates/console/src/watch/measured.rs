@@ -32,6 +32,8 @@ pub(super) struct Measured {
     /// The number of losses that wait for an operator, and the partition and offsets of the first.
     pub(super) losses: f64,
     pub(super) first_loss: String,
+    /// The topics with replicas that the broker has no memory for, and their number.
+    pub(super) unloaded: Vec<(String, f64)>,
     /// The kind and the topic of each job that fails.
     pub(super) failed_jobs: Vec<(String, String)>,
     pub(super) disks: BTreeMap<String, Disk>,
@@ -161,6 +163,7 @@ impl Measured {
             match line.name {
                 "kalda_offline_partitions" => it.leaderless.count = value,
                 "kalda_under_min_isr_partitions" => it.under_min_isr.count = value,
+                "kalda_unloaded_replicas" => it.unloaded.push((label("topic"), value)),
                 "kalda_fenced_broker" => it.fenced.push(label("id")),
                 "kalda_unavailable_partition" => {
                     let is_led = label("state") != "leaderless";

@@ -25,6 +25,8 @@ const CURRENT: &[&str] =
 const UNREACHABLE: &str = "UnreachableBroker";
 /// The rule of a broker that has just refused a connection.
 pub const CONNECTION_LIMIT: &str = "ConnectionLimit";
+/// The rule of a broker that leaves replicas closed, for lack of memory.
+pub const UNLOADED: &str = "UnloadedReplicas";
 /// The rule of a disk with little free space.
 const DISK_FULL: &str = "DiskFull";
 /// The rule of certificates that expire soon or have expired.
@@ -193,14 +195,15 @@ pub fn is_unreachable(alerts: &[Value], broker: BrokerId) -> bool {
     alerts.iter().any(|it| it["rule"] == UNREACHABLE && it["subject"] == subject.as_str())
 }
 
-/// The texts of the alerts that make the cluster degraded: a disk is slow or refuses producers, or clients cannot connect
-/// to a broker, or will not within a day.
+/// The texts of the alerts that make the cluster degraded: a disk is slow or refuses producers, replicas stay closed, or
+/// clients cannot connect to a broker, or will not within a day.
 pub(super) fn refused_clients(alerts: &[Value]) -> impl Iterator<Item = &str> {
     let is_refused = |alert: &&Value| {
         let is_of = |rule| alert["rule"].as_str() == Some(rule);
         let is_short = alert["refusesProducers"] == true;
         is_short
             || is_of(DISK_SLOW)
+            || is_of(UNLOADED)
             || is_of(UNREACHABLE)
             || ((is_of(CERTIFICATE) || is_of(CONNECTION_LIMIT)) && alert["isCritical"] == true)
     };

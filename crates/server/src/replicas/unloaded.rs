@@ -42,6 +42,19 @@ impl Unloaded {
         index >= LOADED_PARTITIONS && self.has(topic)
     }
 
+    /// The topics that still exist, with the number of their closed replicas.
+    pub(crate) fn topics<'a>(&self, node: &Node, image: &'a Image) -> Vec<(&'a str, usize)> {
+        let topics = self.0.get().into_iter().flatten().filter_map(|id| image.topics.by_id(*id));
+        let closed = topics.map(|topic| {
+            let own = topic
+                .partitions
+                .iter()
+                .filter(|(_, partition)| partition.replicas.contains(&node.id));
+            (&*topic.name, own.filter(|(index, _)| self.contains(topic.id, **index)).count())
+        });
+        closed.filter(|(_, count)| *count > 0).collect()
+    }
+
     /// Deletes the directories that remain of a deleted topic.
     pub(crate) fn on_deleted(&self, node: &Node, topic: &TopicImage) {
         for directory in node.directories.iter().filter(|_| self.has(topic.id)) {

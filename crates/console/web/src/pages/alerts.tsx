@@ -34,6 +34,7 @@ const RULES: Record<string, [string, (subject: string) => string]> = {
   DiskFailed: ["log directories have failed", () => "#brokers"],
   DiskSlow: ["disks are slow or hang", () => "#brokers"],
   LostRecords: ["brokers have lost records", () => "/topics?internal=1"],
+  UnloadedReplicas: ["topics have more replicas than their brokers have memory for", (topic) => to("topics", topic)],
   ProducerIds: ["brokers run out of memory for producer ids", () => "#brokers"],
   CertificateExpiry: ["certificates expire soon", () => "/settings?search=keystore"],
 };
@@ -76,7 +77,7 @@ function OfRule({ all }: { all: Alert[] }) {
   const [summary, cause] = RULES[worst.rule] ?? [`alerts of the rule ${worst.rule}`, () => "#brokers"];
   const badge = <Badge tone={worst.isCritical ? "bad" : "warn"}>{worst.isCritical ? "critical" : "warning"}</Badge>;
   const link = (alert: Alert) => (
-    <a href={cause(alert.subject)}>
+    <a href={cause(alert.subject)} style="white-space: normal">
       {alert.text[0]!.toUpperCase() + alert.text.slice(1)}
       {!OF_CLUSTER.includes(alert.rule) && ` (broker ${alert.node})`}
     </a>

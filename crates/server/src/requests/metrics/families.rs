@@ -220,6 +220,8 @@ families! { ALL;
         "Memory of these producers.";
     PRODUCER_BYTES_MAX: Gauge "kalda_producer_state_max_bytes" [] "bytes",
         "The value of producer.state.max.bytes. Above it, some partitions refuse new producers.";
+    UNLOADED: Gauge "kalda_unloaded_replicas" ["topic"] "partitions",
+        "Replicas that the broker does not serve, because it had no memory for them at its start.";
     OPEN_FILES: Gauge "process_open_fds" [] "files",
         "Open file descriptors, with sockets.";
     OPEN_FILES_MAX: Gauge "process_max_fds" [] "files",

@@ -4,7 +4,7 @@ use kalda_metrics::{Labels, Page};
 
 use super::families::{
     FETCH_SESSION_BYTES, FETCH_SESSIONS, MEMORY_LIMIT, MEMORY_USED, PRODUCER_BYTES,
-    PRODUCER_BYTES_MAX, PRODUCER_IDS,
+    PRODUCER_BYTES_MAX, PRODUCER_IDS, UNLOADED,
 };
 use crate::replicas::producer_state;
 use crate::requests::broker::{Broker, Budgets};
@@ -23,4 +23,8 @@ pub(super) fn write(broker: &Broker, page: &mut Page) {
     page.single(&PRODUCER_IDS, producers.ids);
     page.single(&PRODUCER_BYTES, producers.bytes);
     page.single(&PRODUCER_BYTES_MAX, producer_state::bytes_max(&broker.node));
+    page.family(&UNLOADED);
+    for (topic, count) in broker.replicas.unloaded.topics(&broker.node, &broker.node.image()) {
+        page.value(&Labels::new([("topic", topic)]), count);
+    }
 }

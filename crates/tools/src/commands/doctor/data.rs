@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use kalda_client::Admin;
 use kalda_client::admin::{DisklessReplica, LogDir, TieredReplica};
 use kalda_extensions::calls::node::DISK_SLOW;
+use kalda_inspect::health::alerts::UNLOADED;
 use kalda_inspect::health::{ClusterState, some_of};
 use kalda_inspect::partitions::Troubles;
 use kalda_model::{BrokerId, TopicPartition};
@@ -57,6 +58,11 @@ pub(super) fn replication(
     target: &Target,
 ) -> Vec<Finding> {
     let mut findings = leaders(state, troubles, target);
+    for alert in state.alerts.iter().filter(|alert| alert["rule"] == UNLOADED) {
+        let field = |name: &str| alert[name].as_str().unwrap_or_default();
+        let fix = format!("{} {}", field("advice"), target.command(field("fix")));
+        findings.push(Finding::new(format!("Too many partitions: {}.", field("text")), fix));
+    }
     // Each partition is named only with its worst trouble.
     let mut named = BTreeSet::from_iter(&troubles.leaderless);
     let refusing = Vec::from_iter(troubles.under_min_isr.iter().filter(|at| named.insert(at)));

@@ -109,15 +109,16 @@ fn behind(
     };
     let (id, names) =
         (group.id(), Vec::from_iter(partitions.iter().map(|position| &position.partition)));
-    let command = |verb: &str| target.command(&format!("group {verb} {}", quoted(id)));
+    let delete = target.command(&format!("group delete {}", quoted(id)));
+    let describe = target.command(&format!("group describe {}", quoted(id)));
     (!names.is_empty()).then(|| match group.members.as_ref().is_some_and(Vec::is_empty) {
         true => Finding::new(
             format!("Group {id} has no members, and unread records in {}.", some_of(&names)),
-            format!("Start its consumers, or if it is abandoned: {}", command("delete")),
+            format!("Start its consumers, or if it is abandoned: {delete}"),
         ),
         false => Finding::new(
             format!("Group {id} is more than {limit} behind in {}.", some_of(&names)),
-            command("describe"),
+            describe,
         ),
     })
 }
