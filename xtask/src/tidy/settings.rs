@@ -16,7 +16,8 @@ use crate::workspace::Source;
 /// The page.
 pub(crate) const PAGE: &str = "docs/configuration.md";
 /// The crates that read settings.
-const READERS: [&str; 9] = [
+const READERS: [&str; 10] = [
+    "inspect",
     "moves",
     "server",
     "partitions",

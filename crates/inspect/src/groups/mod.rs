@@ -96,13 +96,13 @@ pub struct Unread {
 /// Why the lag in a partition is unknown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, thiserror::Error)]
 pub enum Unknown {
-    /// See the text.
+    /// The partition has no leader, or its leader does not serve it yet.
     #[error("no leader")]
     NoLeader,
-    /// See the text.
+    /// The leader has not responded in time.
     #[error("the leader does not respond")]
     SilentLeader,
-    /// See the text.
+    /// The user may describe the group, but not this topic.
     #[error("no right to describe the topic")]
     Forbidden,
     /// A share group has no start offset, and its settings do not tell where it will start.
