@@ -24,7 +24,7 @@ const PAGES = {
   "/moves": /No partition is moving/,
   "/jobs": /No job is open/,
   "/transactions": /No transaction is open/,
-  "/access": /root/,
+  "/access": /SCRAM-SHA-512/,
   "/settings": /broker 1, 2, 3/,
 };
 
