@@ -13,6 +13,8 @@ const { leaveTransaction } = require("./hanging");
 
 const [url, bootstrap, registryPort, kalda, executablePath] = process.argv.slice(2);
 const pictures = process.env.SCREENSHOTS;
+/** The steps provoke refusals at these addresses. */
+const REFUSED = /\/api\/groups\/(typo|billing\/(preview|offsets))$/;
 
 async function main() {
   const browser = await chromium.launch({ executablePath, args: ["--no-sandbox"] });
@@ -23,7 +25,7 @@ async function main() {
     const page = await context.newPage();
     const problems = [];
     page.on("pageerror", (error) => problems.push(String(error)));
-    page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
+    page.on("console", (message) => message.type() === "error" && !REFUSED.test(message.location().url) && problems.push(message.text()));
     await firstPage(page);
     for (const step of [topics, records, schemas, live, produce, lineEnds, resend, deadLetter, since, usage, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone]) {
       try {
