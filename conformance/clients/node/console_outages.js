@@ -25,7 +25,7 @@ const PAGES = {
   "/jobs": /No job is open/,
   "/transactions": /No transaction is open/,
   "/changes": /created the topic lonely/,
-  "/access": /root/,
+  "/access": /SCRAM-SHA-512/,
   "/settings": /broker 1, 2, 3/,
 };
 
