@@ -78,7 +78,7 @@ async function back(page) {
   assert.equal(await link.innerText(), name);
   const rows = JSON.parse(await download(page, "Download as JSON"));
   assert.equal(rows.length, 2500);
-  assert.deepEqual(rows[450], { Topic: name, Kind: null, State: "available", Partitions: 1, Replicas: 1, Size: 0 });
+  assert.deepEqual(rows[450], { Topic: name, Kind: null, State: "available", Partitions: 1, Replicas: 1, Size: 0, "Last write": null });
 }
 
 async function stuckGroup(page) {
