@@ -210,7 +210,8 @@ def debezium(scene: Scene) -> None:
             raise OSError("PostgreSQL does not respond")
 
     with cluster.running(lake.nodes), serving(server, scene.folder("database"), prepare):
-        call(psql, "CREATE TABLE orders (id int PRIMARY KEY, cents bigint, old text, price numeric(10, 2), status text DEFAULT 'new');")
+        columns = "id int PRIMARY KEY, cents bigint, old text, price numeric(10, 2), status text DEFAULT 'new'"
+        call(psql, f"CREATE TABLE orders ({columns});")
         call(psql, "INSERT INTO orders SELECT n, n, 'x', n / 7.0, NULL FROM generate_series(1, 400) n;")
         lake.configure("create", topic, partitions=3)
         with serving(connect, scene.folder("connect"), lambda: socket.create_connection(("127.0.0.1", rest)).close()):

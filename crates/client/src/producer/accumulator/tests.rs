@@ -81,7 +81,7 @@ fn records_share_a_batch_and_get_their_own_offsets() {
 fn a_full_buffer_refuses_records_until_a_batch_completes() {
     let mut accumulator =
         Accumulator::new(Limits { buffer_memory: 400, ..limits() }, Arc::new(Counters::new("")));
-    append(&mut accumulator, 0, 200, 0).unwrap();
+    drop(append(&mut accumulator, 0, 200, 0).unwrap());
     // The sender is woken once, not at every attempt.
     for should_wake in [true, false, false] {
         let (refused, _) = try_append(&mut accumulator, 1, 200, 0);
@@ -97,7 +97,7 @@ fn a_full_buffer_refuses_records_until_a_batch_completes() {
 fn at_most_four_batches_pass_one_that_waits_for_a_former_leader() {
     let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     for _ in 0..8 {
-        append(&mut accumulator, 0, 200, 0).unwrap();
+        drop(append(&mut accumulator, 0, 200, 0).unwrap());
     }
     let acknowledge_all = |accumulator: &mut Accumulator| {
         let next =
@@ -114,7 +114,7 @@ fn at_most_four_batches_pass_one_that_waits_for_a_former_leader() {
 fn a_retry_is_sent_first_and_alone() {
     let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     for _ in 0..3 {
-        append(&mut accumulator, 0, 200, 0).unwrap();
+        drop(append(&mut accumulator, 0, 200, 0).unwrap());
     }
     let first = drain_one(&mut accumulator, 20).unwrap();
     let second = drain_one(&mut accumulator, 20).unwrap();
@@ -137,7 +137,7 @@ fn a_retry_is_sent_first_and_alone() {
 #[test]
 fn retries_stop_at_their_limit_and_at_the_delivery_timeout() {
     let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
-    append(&mut accumulator, 0, 200, 0).unwrap();
+    drop(append(&mut accumulator, 0, 200, 0).unwrap());
     let mut drained = drain_one(&mut accumulator, 20).unwrap();
     assert!(accumulator.may_retry(&drained.batch, MonotonicMs(999)));
     assert!(!accumulator.may_retry(&drained.batch, MonotonicMs(1000)));
@@ -164,8 +164,8 @@ fn a_late_batch_expires_with_the_text_of_the_java_client() {
 #[test]
 fn a_new_identity_restarts_the_sequences() {
     let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
-    append(&mut accumulator, 0, 200, 0).unwrap();
-    append(&mut accumulator, 0, 200, 0).unwrap();
+    drop(append(&mut accumulator, 0, 200, 0).unwrap());
+    drop(append(&mut accumulator, 0, 200, 0).unwrap());
     let first = drain_one(&mut accumulator, 20).unwrap();
     accumulator.acknowledge(first.batch, ACKNOWLEDGED);
     let second = drain_one(&mut accumulator, 20).unwrap();
@@ -180,7 +180,7 @@ fn a_new_identity_restarts_the_sequences() {
 fn partitions_are_drained_in_turn() {
     let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     for index in [0, 0, 1] {
-        append(&mut accumulator, index, 200, 0).unwrap();
+        drop(append(&mut accumulator, index, 200, 0).unwrap());
     }
     let turns: Vec<i32> = (0..3)
         .map(|_| drain_one(&mut accumulator, 20).unwrap().batch.partition.partition)
@@ -191,7 +191,7 @@ fn partitions_are_drained_in_turn() {
 #[test]
 fn a_closed_accumulator_refuses_records_and_does_not_linger() {
     let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
-    append(&mut accumulator, 0, 10, 0).unwrap();
+    drop(append(&mut accumulator, 0, 10, 0).unwrap());
     accumulator.close();
     assert_eq!(accumulator.ready(MonotonicMs(0)).0, [partition(0)]);
     let record = Record::to("t");
@@ -216,7 +216,7 @@ fn a_failed_batch_forbids_the_commit_and_fails_the_waiting_batches() {
     let transaction = accumulator.transaction().unwrap();
     transaction.on_ended(IDENTITY, Protocol::Implicit);
     transaction.begin().unwrap();
-    append(&mut accumulator, 0, 10, 0).unwrap();
+    drop(append(&mut accumulator, 0, 10, 0).unwrap());
     let sent = drain_one(&mut accumulator, 10).unwrap();
     assert!(BatchView::new(&sent.bytes).unwrap().is_transactional());
     let mut waiting = append(&mut accumulator, 1, 10, 10).unwrap();
