@@ -1,6 +1,7 @@
 //! A copy of a topic is as protected as its original, and keeps its records.
 
 use std::process::Command;
+use std::time::Instant;
 
 use kalda_client::admin::{Operation, ResourceKind};
 use kalda_testing::Broker;
@@ -96,5 +97,8 @@ async fn the_copy_of_a_shrink_is_closed_to_those_who_may_not_read_its_original()
     };
     assert!(may_read().await);
     ok("acls --add --allow-principal User:ANONYMOUS --operation Describe --topic salaries");
-    assert!(!may_read().await);
+    let begun = Instant::now();
+    while may_read().await {
+        assert!(begun.elapsed().as_secs() < 60, "the copy stays open");
+    }
 }

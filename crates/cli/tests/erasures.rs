@@ -57,6 +57,14 @@ fn deny(broker: &Broker, operation: &str, topic: &str) {
     run(broker, &acl("deny", operation), "").unwrap();
 }
 
+/// Waits until a mirror follows the erasures in `t`.
+async fn await_mirror(source: &Broker) {
+    let admin = source.client().build().unwrap().admin();
+    while kalda_moves::erase::mirrors(&admin, "t").await.unwrap().unwrap().followers.is_empty() {
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
+}
+
 /// `t` has the keys `anna` and `bob`, and `dlq.t` a letter of `anna` from another topic, and one of each.
 fn write_letters(broker: &Broker) {
     run(broker, "produce -t t -K:", "anna:1\nbob:2\n").unwrap();
@@ -149,7 +157,11 @@ async fn without_the_right_to_read_only_a_plain_key_is_complete() {
     run(&broker, &line, r#""anna"|secret"#).unwrap();
     write(&broker, "plain", &[b"anna"]).await;
     write(&broker, "other-subject", &[b"\0\0\0\0\x01\x08anna"]).await;
-    ["avro", "plain", "other-subject"].iter().for_each(|topic| deny(&broker, "Read", topic));
+    write(&broker, "quoted", &[br#""anna""#]).await;
+    for topic in ["avro", "plain", "other-subject", "quoted"] {
+        deny(&broker, "Read", topic);
+    }
+    assert_has(&erase(&broker, "quoted --key anna", 0), &["Complete:", "(offsets 0)"]);
     assert_has(&erase(&broker, "plain --key anna", 0), &["Complete:", "(offsets 0)"]);
     assert_has(&erase(&broker, "avro --key anna", 4), &["needs Read on avro", "(offsets 0)"]);
     assert_has(&erase(&broker, "other-subject --key anna", 4), &["needs Read on other-subject"]);
@@ -245,10 +257,7 @@ async fn an_erasure_is_complete_only_when_the_mirror_has_followed() {
     let (source, mut target) = (Broker::start().await, Broker::start().await);
     write(&source, "t", &[b"anna", b"bob", b"cleo"]).await;
     run(&target, &format!("mirror start --source {}", source.bootstrap_servers()), "").unwrap();
-    let admin = source.client().build().unwrap().admin();
-    while kalda_moves::erase::mirrors(&admin, "t").await.unwrap().unwrap().followers.is_empty() {
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    }
+    await_mirror(&source).await;
     assert_has(&erase(&source, "t --key anna", 0), &["Complete:", "has erased its copies"]);
     assert_eq!(values(&target, "t"), "12");
 
@@ -257,4 +266,18 @@ async fn an_erasure_is_complete_only_when_the_mirror_has_followed() {
     let (_, release) = waiting.split_once("run `kalda ").expect(&waiting);
     run(&source, release.split_once('`').unwrap().0, "").unwrap();
     assert_has(&erase(&source, "t --resume", 4), &["Incomplete:", "has not confirmed"]);
+}
+
+#[tokio::test]
+async fn an_erasure_waits_while_a_mirror_has_the_topic_from_before_it_was_replaced() {
+    let (source, target) = (Broker::start().await, Broker::start().await);
+    write(&source, "t", &[b"anna"]).await;
+    run(&target, &format!("mirror start --source {}", source.bootstrap_servers()), "").unwrap();
+    await_mirror(&source).await;
+    run(&source, "topic delete t --yes", "").unwrap();
+    write(&source, "t", &[b"anna"]).await;
+    await_mirror(&source).await;
+    assert_has(&erase(&source, "t --key anna --timeout 3", 1), &["is not complete"]);
+    run(&target, "topic delete t --yes", "").unwrap();
+    assert_has(&erase(&source, "t --resume", 0), &["Complete:"]);
 }

@@ -330,15 +330,16 @@ fn all_surfaces_agree_in_each_broken_state() {
     // No controller is left to fence node 3, or to replace it as a leader.
     cluster.nodes.remove(&3);
     cluster.expect_nodes("unavailable", &[1]);
-    let groups = cluster.console("groups");
-    assert_eq!(groups["gaps"], json!(["broker 3 does not respond"]));
-    assert!(
-        rows(&groups["groups"]).all(|group| group["id"] != "audit" || group["lag"].is_null()),
-        "{groups}"
-    );
-    assert_eq!(cluster.console("alerts")["silent"], json!([3]));
-    let search = cluster.console("transactions?hanging=1");
-    assert!(search["gaps"].to_string().contains("solo-0"), "{search}");
+    expect("/api/groups", json!(["broker 3 does not respond"]), || {
+        let groups = cluster.console("groups");
+        let is_right = |group: &Value| group["id"] != "audit" || group["lag"].is_null();
+        assert!(rows(&groups["groups"]).all(is_right), "{groups}");
+        groups["gaps"].clone()
+    });
+    expect("/api/alerts", json!([3]), || cluster.console("alerts")["silent"].clone());
+    expect("/api/transactions", true, || {
+        cluster.console("transactions?hanging=1")["gaps"].to_string().contains("solo-0")
+    });
 }
 
 #[test]

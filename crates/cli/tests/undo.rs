@@ -26,6 +26,8 @@ async fn not_even_a_super_user_deletes_or_empties_a_protected_topic() {
     let emptied = admin.delete_records(&kalda_client::TopicPartition::new("t", 0), 1).await;
     assert_eq!(emptied.unwrap_err().code(), Some(kalda_client::ErrorCode::PolicyViolation));
     assert_eq!(shell.ok("consume t -e"), "a");
+    shell.ok("topic create c -c deletion.protection=true -c cleanup.policy=compact -c min.compaction.lag.ms=1d");
+    shell.refuses("topic alter c -c min.compaction.lag.ms=1s", "protected");
     shell.ok("topic alter t --unset deletion.protection");
     shell.ok("topic delete t");
 }
@@ -112,6 +114,9 @@ async fn the_commands_in_the_history_undo_each_change() {
     }
     assert_eq!(state(), before);
     shell.refuses("topic describe u", "There is no topic u");
+    let count = history().len();
+    shell.ok("topic erase t --partition 0 --offset 0");
+    assert_eq!(history().len(), count, "the state of an erasure is no setting");
     shell.ok("topic empty t");
     shell.shows("changes --since 1h-ago --match records", "deleted the records of t-0 before 2");
 }

@@ -12,10 +12,16 @@ use crate::tiered_topics::{is_true, refuse};
 use crate::{Controller, Refusal};
 
 /// The settings of a topic that decide how long it keeps its records.
-const OF_RETENTION: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
+const OF_RETENTION: [&str; 5] = [
+    "cleanup.policy",
+    "retention.ms",
+    "retention.bytes",
+    "min.compaction.lag.ms",
+    "delete.retention.ms",
+];
 
 /// The values of [`OF_RETENTION`] that are in effect.
-struct Retention([String; 3]);
+struct Retention([String; 5]);
 
 impl Controller<'_> {
     /// Refuses the deletion of a protected topic.
@@ -87,20 +93,22 @@ impl Retention {
     /// Refuses a `new` retention that deletes a record which this one keeps.
     fn check(&self, topic: &str, new: &Self) -> Result<(), Refusal> {
         let (old_limits, new_limits) = (self.limits(), new.limits());
-        if old_limits.iter().zip(new_limits).any(|(old, new)| new < *old) {
-            return Err(refusal(topic, "its retention cannot be shortened"));
-        }
         if new.has_policy("compact") && !self.has_policy("compact") {
             return Err(refusal(topic, "cannot become compacted"));
+        }
+        if old_limits.iter().zip(new_limits).any(|(old, new)| new < *old) {
+            return Err(refusal(topic, "its retention cannot be shortened"));
         }
         Ok(())
     }
 
-    /// The time and the size. A negative number is no limit, and neither applies without the policy `delete`.
-    fn limits(&self) -> [u64; 2] {
-        let [_, ms, bytes] = &self.0;
-        [ms, bytes].map(|limit| {
-            limit.trim().parse().ok().filter(|_| self.has_policy("delete")).unwrap_or(u64::MAX)
+    /// A negative number is no limit, and each applies only with its policy.
+    fn limits(&self) -> [u64; 4] {
+        let [_, ms, bytes, lag_ms, tombstone_ms] = &self.0;
+        let all =
+            [(ms, "delete"), (bytes, "delete"), (lag_ms, "compact"), (tombstone_ms, "compact")];
+        all.map(|(limit, policy)| {
+            limit.trim().parse().ok().filter(|_| self.has_policy(policy)).unwrap_or(u64::MAX)
         })
     }
 

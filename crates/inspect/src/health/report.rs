@@ -157,7 +157,7 @@ pub fn voter_trouble(state: &ClusterState, voter: &QuorumReplica) -> Option<Stri
 pub fn lag_reason(quorum: &QuorumDescription, voter: &QuorumReplica) -> Option<String> {
     let now = quorum.leader_replica()?.last_caught_up_ms?;
     match voter.last_caught_up_ms {
-        None => Some("never caught up with the active controller".to_owned()),
+        None => Some("has not caught up since the active controller was elected".to_owned()),
         Some(at) if now - at > LAG_MS_MAX => {
             Some(format!("lags: it last caught up {} s ago", (now - at) / 1000))
         }

@@ -108,7 +108,7 @@ async fn round(
         changes.apply(clusters.target).await;
         target = TargetTopics::read(clusters.target).await?;
     }
-    copied.lock().erasures = memory.erasures.sequences(plan, &source, &target);
+    copied.lock().erasures = memory.erasures.sequences(&source, &target);
     let views = Views::in_both(clusters.source, &target).await?;
     let has_new = !(changes.new.is_empty() && changes.partitions.is_empty());
     if has_new || memory.rare.as_ref().is_none_or(|it| it.at.elapsed() >= RARELY) {
@@ -118,7 +118,7 @@ async fn round(
     let ends = measure(clusters, plan, &source, &target, &mut survey).await?;
     copied.lock().on_round(&source, &target, &changes, &ends);
     survey.problems.extend(memory.erasures.follow(clusters.target, &target).await);
-    copied.lock().erasures = memory.erasures.sequences(plan, &source, &target);
+    copied.lock().erasures = memory.erasures.sequences(&source, &target);
     survey.problems.extend(changes.problems);
     survey.notes.extend(changes.notes);
     survey.problems.extend(memory.rare.iter().flat_map(|it| it.problems.clone()));

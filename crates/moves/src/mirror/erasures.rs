@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::plan::ORIGIN;
 use super::requests::{self, Topics};
 use super::topics::TargetTopics;
-use super::{Clusters, MirrorPlan, Problem, holds, source};
+use super::{Clusters, Problem, holds, source};
 use crate::Result;
 use crate::erase::{self, Bound, ErasureReport, ErasureTarget, Order};
 use crate::error::{refuse, waiting_for};
@@ -105,15 +105,16 @@ impl Erasures {
     }
 
     /// The last applied entry of each topic that follows the source, by its name, with its id there.
+    ///
+    /// If the source has replaced a topic, as a shrink does, the old copy can have the same records at other offsets. It
+    /// follows none of the new topic's entries, so erasures there wait until an operator deletes it.
     pub(super) fn sequences(
         &self,
-        plan: &MirrorPlan,
         source: &Topics,
         here: &TargetTopics,
     ) -> BTreeMap<String, (Uuid, i64)> {
         let followed = here.unswitched().filter(|_| self.are_known()).filter_map(|copy| {
-            let origin = here.own(&copy.name, ORIGIN)?;
-            let id = plan.check_origin(origin, source.get(&copy.name)).ok()?.id;
+            let id = here.own(&copy.name, ORIGIN).and(source.get(&copy.name))?.id;
             let sequence = self.topics.get(&id.to_string()).map_or(0, |followed| followed.sequence);
             Some((copy.name.clone(), (id, sequence)))
         });

@@ -128,7 +128,7 @@ impl KeyIndexes {
             if !batch.is_control() {
                 each_record(&batch, home, source, self.record_bytes_max, |record| {
                     record.key.into_iter().for_each(|key| draft.add_key(key_hash(key)));
-                    KeyMark::of(&record).into_iter().for_each(|mark| draft.add_key(mark.hash()));
+                    KeyMark::of(record).into_iter().for_each(|mark| draft.add_key(mark.hash()));
                     Ok(())
                 })?;
             }

@@ -129,11 +129,31 @@ async fn calls_of_an_admin() {
             list_transactions(&TransactionFilter::default()),
             describe_transaction("x"),
             describe_producers(&partition(), None),
+            describe_producers_at(node, &[partition()]),
+            describe_topics(&topics()),
+            config_values(ResourceType::Topic, &topics(), &["retention.ms"]),
+            list_groups_at(node),
             abort_transaction(&abort()),
             fence_producers(&["x".to_owned()]),
             connection(node),
             random_connection(),
         );
+        let own = admin.clone();
+        calls.spawn_local(async move {
+            let coordinator = own.nodes().await.unwrap().remove(0);
+            let groups = own.list_groups_at(coordinator.id).await.unwrap();
+            let call = async || own.describe_groups_at(&coordinator, &groups).await;
+            ("describe_groups_at", at_each_wait(call).await.map(drop))
+        });
+        // It has a result for each partition.
+        let own = admin.clone();
+        calls.spawn_local(async move {
+            let call = async || {
+                let mut all = own.list_offsets_of_leaders(&[partition()], OffsetSpec::Latest).await;
+                all.remove(&partition()).unwrap()
+            };
+            ("list_offsets_of_leaders", at_each_wait(call).await.map(drop))
+        });
         // It has a result for each group.
         let admin = admin.clone();
         calls.spawn_local(async move {

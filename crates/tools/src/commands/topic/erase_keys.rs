@@ -34,6 +34,8 @@ pub(super) async fn of(
     key: Key<'_>,
 ) -> Outcome<Spelled> {
     let (mut meaning, mut doubts) = (meaning(schemas, topic, key).await?, Vec::new());
+    // Without records to say which of the usual spellings the topic has, the erasure takes all.
+    let mut unseen = Vec::new();
     if meaning.has_spellings() && may_read(client, topic).await? {
         let selection =
             Selection { partition, schemas: Arc::clone(schemas), ..Selection::of(topic) };
@@ -41,6 +43,8 @@ pub(super) async fn of(
         doubts.extend(failure.map(|why| format!("other spellings of the key: {why}")));
     } else if meaning.needs_records() {
         doubts.push(unread(topic));
+    } else {
+        unseen = meaning.spellings();
     }
     doubts.extend(
         meaning.uncompared().map(|it| format!("{it}. --schema-registry names another registry")),
@@ -48,7 +52,10 @@ pub(super) async fn of(
     doubts.extend(meaning.misfit().map(|why| {
         format!("the keys with a schema, because this key fits none ({why}). Give it as `kalda consume --schema` prints it")
     }));
-    Ok(Spelled { keys: meaning.erasable(), doubts })
+    let mut keys = meaning.erasable();
+    unseen.retain(|bytes| !keys.contains(bytes));
+    keys.extend(unseen);
+    Ok(Spelled { keys, doubts })
 }
 
 async fn meaning(schemas: &Schemas, topic: &str, key: Key<'_>) -> Outcome<Meaning> {
