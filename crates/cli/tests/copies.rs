@@ -3,7 +3,6 @@
 use std::process::Command;
 use std::time::Instant;
 
-use kalda_client::admin::{Operation, ResourceKind};
 use kalda_testing::Broker;
 
 use crate::records::run;
@@ -70,7 +69,7 @@ async fn records_are_not_imported_only_to_expire() {
 }
 
 #[tokio::test]
-async fn the_copy_of_a_shrink_is_closed_to_those_who_may_not_read_its_original() {
+async fn the_copy_of_a_shrink_is_closed_to_those_who_may_not_see_its_original() {
     let broker =
         Broker::start_with(&[AUTHORIZER, ("allow.everyone.if.no.acl.found", "true")]).await;
     let (ok, admin) =
@@ -89,16 +88,14 @@ async fn the_copy_of_a_shrink_is_closed_to_those_who_may_not_read_its_original()
         }
     };
     shrink.kill().and_then(|()| shrink.wait()).unwrap();
-    let may_read = async || {
-        admin
-            .allowed_operations(ResourceKind::Topic, &copy)
-            .await
-            .is_ok_and(|all| all.contains(&Operation::Read))
-    };
-    assert!(may_read().await);
-    ok("acls --add --allow-principal User:ANONYMOUS --operation Describe --topic salaries");
+    ok("acls --add --allow-principal User:other --operation Read --topic salaries");
     let begun = Instant::now();
-    while may_read().await {
-        assert!(begun.elapsed().as_secs() < 60, "the copy stays open");
+    loop {
+        let topics = admin.list_topics().await.unwrap();
+        let shows = |name: &str| topics.iter().any(|topic| topic.name == name);
+        if !shows("salaries") {
+            break assert!(!shows(&copy));
+        }
+        assert!(begun.elapsed().as_secs() < 60, "the original stays open");
     }
 }
