@@ -136,10 +136,24 @@ impl Player {
 
     /// Changes a topic in all backups of this cluster.
     pub(super) fn change_saved(&self, name: &str, change: impl Fn(&mut Topic)) {
+        self.change_saved_in(|backup| backup.place == self.here.get(), name, change);
+    }
+
+    /// The same for the backups in all places.
+    pub(super) fn change_all_saved(&self, name: &str, change: impl Fn(&mut Topic)) {
+        self.change_saved_in(|_| true, name, change);
+    }
+
+    fn change_saved_in(
+        &self,
+        is_chosen: impl Fn(&Backup) -> bool,
+        name: &str,
+        change: impl Fn(&mut Topic),
+    ) {
         let (mut backups, mut moment) = (self.backups.borrow_mut(), self.moment.borrow_mut());
         let own = backups
             .iter_mut()
-            .filter(|it| it.place == self.here.get())
+            .filter(|backup| is_chosen(backup))
             .filter_map(|it| it.promises.as_mut());
         let all = own.chain(moment.as_mut().map(|it| &mut it.promises));
         all.filter_map(|it| it.topics.get_mut(name)).for_each(change);

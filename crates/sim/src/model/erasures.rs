@@ -59,6 +59,8 @@ impl Player {
             let due = if is_everywhere { Due::ErasedInBackups } else { Due::Optional };
             self.change_saved(name, |saved| saved.erase(due, is_chosen));
         }
+        // A restore leaves the records out, unless the cluster has lost its metadata.
+        self.change_all_saved(name, |saved| saved.erase(Due::Optional, is_chosen));
         if history.is_scheduled && is_everywhere {
             self.search_backups(name, &history.copied)?;
         }
