@@ -7,7 +7,7 @@ use kalda_client::Admin;
 use kalda_moves::erase::{self, ErasureReport, Order, SetAside, Wanted};
 
 use super::player::{Ended, Player};
-use super::promises::{Due, Id, Record, mark};
+use super::promises::{COPY, Due, Id, Record, mark};
 use super::script::{Step, Verb};
 use super::writers::key_of;
 use super::{Checked, broken};
@@ -60,7 +60,10 @@ impl Player {
             self.change_saved(name, |saved| saved.erase(due, is_chosen));
         }
         // A restore leaves the records out, unless the cluster has lost its metadata.
-        self.change_all_saved(name, |saved| saved.erase(Due::Optional, is_chosen));
+        let originals: &[&str] = if name == COPY { &["a", "b", COPY] } else { &[name] };
+        for original in originals {
+            self.change_all_saved(original, |saved| saved.erase(Due::Optional, is_chosen));
+        }
         if history.is_scheduled && is_everywhere {
             self.search_backups(name, &history.copied)?;
         }
