@@ -45,8 +45,11 @@ class Shell:
 
 
 def comparable(printed: str) -> str:
-    """The ACLs of one resource come in the order of their random ids."""
+    """The ACLs of one resource come in the order of their random ids. `topic list` has gained columns at its end."""
     text = re.sub(r"(\t\(principal=.*\n)+", lambda it: "".join(sorted(it[0].splitlines(keepends=True))), printed)
+    text = re.sub(r',"size":\w+,"lastWrite":[^}]*', "", text)
+    if re.match(r"TOPIC *\tPARTITIONS\tREPLICAS", text):
+        text = "\n".join("\t".join(line.split("\t")[:3]) for line in text.splitlines())
     if text.startswith('[{"resourceType"'):
         text = "\n".join(sorted(map(json.dumps, json.loads(text))))
     return VARYING.sub("…", text)

@@ -152,7 +152,7 @@ async function schemas(page) {
   };
   const registry = http.createServer((request, response) => {
     const found = registered[request.url.split("?")[0]];
-    response.writeHead(found ? 200 : 404).end(JSON.stringify(found ?? {}));
+    response.writeHead(found ? 200 : 404).end(JSON.stringify(found ?? { error_code: 40401, message: "Subject not found." }));
   });
   await new Promise((resolve) => registry.listen(Number(registryPort), "localhost", resolve));
   const types = {};

@@ -309,7 +309,8 @@ fn one_full_disk_of_two_rejects_only_writes_to_its_own_partitions() {
     let disk = SmallDisk::mount(home.path("b"), "4m");
     let broker = home.start(&["a", "b"]);
     let mut client = broker.client();
-    client.create("t", 2, &[]);
+    // The batches have old timestamps, and a slow run meets the check of the retention.
+    client.create("t", 2, &[("retention.ms", "-1")]);
     let (mut on_full, mut on_free) = (None, 0);
     for _ in 0..100 {
         for index in 0..2 {

@@ -102,6 +102,6 @@ fn table(group: &Group, format: Format) -> Table {
         "HOST",
         "CLIENT-ID",
     ];
-    let of_lag = if hidden.is_empty() { 15 } else { 0 };
-    Table::new(&header, rows, &[15, 15, 10, 15, 15, of_lag, 15, 15, 0], hidden)
+    let (of_offset, of_lag) = if hidden.is_empty() { (15, 15) } else { (13, 0) };
+    Table::new(&header, rows, &[15, 15, 10, of_offset, 15, of_lag, 15, 15, 0], hidden)
 }
