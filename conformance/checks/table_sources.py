@@ -203,7 +203,7 @@ def debezium(scene: Scene) -> None:
         ]
         script = "".join(chance.choice(statements).format(chance.randrange(600), chance.randrange(9999)) for _ in range(90))
         call(psql, f"{script} INSERT INTO orders (id, cents) VALUES ({marker}, 0);")
-        until(f"row {marker}", lambda: f'{{"id":{marker}}}' in scene.read(servers(lake.nodes), topic, "%k\n"))
+        until(f"row {marker}", lambda: f'{{"id":{marker}}}' in "".join(scene.read(servers(lake.nodes), topic, "%k\n")))
 
     def prepare() -> None:
         if call(psql, check=False).returncode:
