@@ -33,7 +33,7 @@ export function Changes() {
               id={(row) => `${row.time_ms} ${row.number}`}
               columns={[
                 { name: "Time", wide: true, sort: (row) => row.number, value: (row) => new Date(row.time_ms).toJSON(), cell: (row) => moment(row.time_ms) },
-                { name: "User", sort: (row) => row.user, cell: (row) => <span class="sentence" title={row.address}>{row.user}</span> },
+                { name: "User", sort: (row) => row.user, cell: (row) => <span class="sentence author" title={row.address}>{row.user}</span> },
                 {
                   name: "Change",
                   value: (row) => row.text,
