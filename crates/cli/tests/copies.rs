@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::time::Instant;
 
+use kalda_client::admin::{Operation, ResourceKind};
 use kalda_testing::Broker;
 
 use crate::records::run;
@@ -88,14 +89,26 @@ async fn the_copy_of_a_shrink_is_closed_to_those_who_may_not_see_its_original() 
         }
     };
     shrink.kill().and_then(|()| shrink.wait()).unwrap();
-    ok("acls --add --allow-principal User:other --operation Read --topic salaries");
+    let may_read = async |topic: &str| {
+        let allowed = admin.allowed_operations(ResourceKind::Topic, topic).await;
+        allowed.is_ok_and(|all| all.contains(&Operation::Read))
+    };
+    assert!(may_read(&copy).await);
+    let describe = "--allow-principal User:ANONYMOUS --operation Describe --topic salaries";
+    ok(&format!("acls --add {describe}"));
     let begun = Instant::now();
+    while may_read("salaries").await {
+        assert!(begun.elapsed().as_secs() < 60, "the original stays readable");
+    }
+    assert!(!may_read(&copy).await);
+    ok("acls --add --allow-principal User:other --operation Read --topic salaries");
+    ok(&format!("acls --remove --force {describe}"));
     loop {
         let topics = admin.list_topics().await.unwrap();
         let shows = |name: &str| topics.iter().any(|topic| topic.name == name);
         if !shows("salaries") {
             break assert!(!shows(&copy));
         }
-        assert!(begun.elapsed().as_secs() < 60, "the original stays open");
+        assert!(begun.elapsed().as_secs() < 60, "the original stays visible");
     }
 }

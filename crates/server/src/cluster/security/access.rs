@@ -320,8 +320,17 @@ impl Access<'_> {
 
     /// The bit set of `authorized_operations` in responses (KIP-430).
     pub(crate) fn operations(&self, kind: ResourceKind, name: &str) -> i32 {
-        let Some(Rules { authorizer, .. }) = &self.rules else { return i32::MIN };
-        authorizer.authorized_operations(self.caller.identity(), self.caller.address, kind, name)
+        let (Some(rules), caller) = (&self.rules, self.caller) else { return i32::MIN };
+        let mut bits =
+            rules.authorizer.authorized_operations(caller.identity(), caller.address, kind, name);
+        if rules.originals.contains_key(name) {
+            for operation in [Operation::Read, Operation::Describe] {
+                if !rules.authorize(caller, operation, kind, name).is_allowed {
+                    bits &= !(1 << operation.code());
+                }
+            }
+        }
+        bits
     }
 
     /// Limits the operations in a response to those of the client, if the client requested them.
