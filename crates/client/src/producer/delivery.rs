@@ -1,4 +1,4 @@
-//! The result of a record as a future. A failure that nobody awaits is not lost: the next flush returns it.
+//! The result of a record as a future. If the application drops it, the next flush returns its failure.
 
 use std::fmt;
 use std::future::Future;
@@ -29,7 +29,7 @@ pub(super) struct Promise {
 /// A delivery whose record is not queued yet. If it never is, the caller of `send` knows that.
 pub(super) struct Unqueued(Option<Delivery>);
 
-/// The first failure that nobody has awaited, and the number of all.
+/// The first failure of a dropped `Delivery`, and the number of such failures.
 #[derive(Debug, Default)]
 pub(super) struct Unseen(Mutex<Option<(Error, u64)>>);
 
@@ -41,7 +41,7 @@ struct Failure {
 }
 
 impl Promise {
-    /// Without `unseen`, a failure that nobody awaits is dropped.
+    /// Without `unseen`, the failure of a dropped `Delivery` is not reported.
     pub(super) fn new(unseen: Option<Arc<Unseen>>) -> (Self, Unqueued) {
         let (sender, receiver) = oneshot::channel();
         (Self { sender: Some(sender), unseen }, Unqueued(Some(Delivery(receiver))))

@@ -254,7 +254,7 @@ impl fmt::Debug for Producer {
 impl Drop for Producer {
     fn drop(&mut self) {
         match self.sender.get_mut() {
-            // Nobody can commit its records any more.
+            // A dropped producer cannot commit its open transaction.
             Some(sender) if self.shared.coordinator.is_some() => sender.abort(),
             _ => self.begin_closing(),
         }

@@ -37,7 +37,7 @@ struct Rules {
 }
 
 impl Rules {
-    /// Nobody sees the copy of a shrink who may not see its original.
+    /// To read or describe the copy of a shrink, a client also needs that right on the original.
     fn authorize(
         &self,
         caller: &Caller,
