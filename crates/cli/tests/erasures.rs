@@ -3,6 +3,8 @@
 use std::process::Command;
 
 use kalda_client::Record;
+use kalda_extensions::calls::copies::Query;
+use kalda_extensions::state::hold::{ERASURES, Hold};
 use kalda_testing::Broker;
 use serde_json::{Value, json};
 
@@ -266,6 +268,29 @@ async fn an_erasure_is_complete_only_when_the_mirror_has_followed() {
     let (_, release) = waiting.split_once("run `kalda ").expect(&waiting);
     run(&source, release.split_once('`').unwrap().0, "").unwrap();
     assert_has(&erase(&source, "t --resume", 4), &["Incomplete:", "has not confirmed"]);
+}
+
+#[tokio::test]
+async fn a_mirror_whose_hold_has_expired_leaves_an_erasure_incomplete_until_it_is_released() {
+    let broker = Broker::start().await;
+    write(&broker, "t", &[b"anna", b"bob"]).await;
+    let admin = broker.client().build().unwrap().admin();
+    let (node, id) = (
+        admin.nodes().await.unwrap()[0].id,
+        admin.describe_topic(&"t".into(), 1).await.unwrap().id,
+    );
+    // The second hold makes the controller remove those that it no longer needs.
+    for (copier, partition) in [("mirror-far", ERASURES), ("backup", 0)] {
+        let offsets = [(id.to_string(), [(partition, 0)].into())].into();
+        let hold = Hold { copier: copier.to_owned(), part: 0, duration_ms: 0, offsets };
+        assert_eq!(admin.query_kalda(node, &Query::Hold(hold).text()).await.unwrap(), "true");
+    }
+    assert_has(
+        &erase(&broker, "t --key anna", 4),
+        &["Incomplete:", "mirror-far, which has not confirmed"],
+    );
+    run(&broker, "jobs --release mirror-far", "").unwrap();
+    assert_has(&erase(&broker, "t --key bob", 0), &["Complete:"]);
 }
 
 #[tokio::test]

@@ -1,11 +1,14 @@
-//! Breaks a cluster of three in several ways. Each time, the commands, the console and the metrics must all say the same.
+//! Breaks a secured cluster of three in several ways. Each time, the commands, the console and the metrics must all say the same.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::process::Command;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use kalda_client::{Client, Environment, Record, TopicPartition, http};
+use kalda_client::{Client, ClientBuilder, Environment, Record, TopicPartition, http};
 use kalda_protocol::messages::api_versions::ApiVersionsRequest;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -16,6 +19,12 @@ use crate::process::{Broker, free_port, pause};
 
 /// Longer than any step takes on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(120);
+const LOGIN: [(&str, &str); 4] = [
+    ("security.protocol", "SASL_PLAINTEXT"),
+    ("sasl.mechanism", "PLAIN"),
+    ("sasl.username", "admin"),
+    ("sasl.password", "secret"),
+];
 const GROUPS: [&str; 3] = ["audit", "billing", "queue"];
 
 /// The lag of each of [`GROUPS`]. `None` is unknown.
@@ -26,8 +35,13 @@ struct Cluster {
     nodes: BTreeMap<i64, Broker>,
     /// The port of each node for the console and the metrics.
     consoles: BTreeMap<i64, u16>,
+    /// The cookie of the administrator's session at the console of node 1.
+    session: OnceLock<String>,
+    /// Another cluster, whose registry has the schemas.
+    registry: Option<Broker>,
+    registry_port: u16,
     runtime: Runtime,
-    _home: TempDir,
+    home: TempDir,
 }
 
 /// What all surfaces must say about the nodes and the partitions.
@@ -46,21 +60,34 @@ impl Cluster {
         let named =
             Vec::from_iter(voters.iter().map(|(id, port)| format!("{id}@127.0.0.1:{port}")))
                 .join(",");
+        let registry_port = free_port();
+        let login = LOGIN.map(|(name, value)| format!("{name}={value}\n")).concat();
+        std::fs::write(home.path().join("login"), login).unwrap();
         let spawn = |id: i64| {
             let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
             command.arg("start").env("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw");
             let settings = format!(
                 "node.id={id} process.roles=broker,controller controller.listener.names=CONTROLLER \
-                 listeners=PLAINTEXT://127.0.0.1:{},CONTROLLER://127.0.0.1:{} controller.quorum.voters={named} \
+                 listeners=CLIENTS://127.0.0.1:{},CONTROLLER://127.0.0.1:{} controller.quorum.voters={named} \
                  log.dirs={}/{id} metrics.listener=127.0.0.1:{} auto.create.topics.enable=false \
                  offsets.topic.num.partitions=3 share.coordinator.state.topic.num.partitions=3 \
-                 group.initial.rebalance.delay.ms=0",
+                 group.initial.rebalance.delay.ms=0 inter.broker.listener.name=CLIENTS \
+                 listener.security.protocol.map=CLIENTS:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT \
+                 sasl.enabled.mechanisms=PLAIN sasl.mechanism.inter.broker.protocol=PLAIN sasl.mechanism.controller.protocol=PLAIN \
+                 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer super.users=User:admin \
+                 metrics.bearer.token=a-token-for-the-metrics console.schema.registry.url=http://127.0.0.1:{registry_port}",
                 ports[&id],
                 voters[&id],
                 home.path().display(),
                 consoles[&id]
             );
             command.args(settings.split(' ').flat_map(|setting| ["--override", setting]));
+            for listener in ["clients", "controller"] {
+                command.arg("--override").arg(format!(
+                    "listener.name.{listener}.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \
+                     required username=\"admin\" password=\"secret\" user_admin=\"secret\";"
+                ));
+            }
             (
                 id,
                 Broker::run(
@@ -72,7 +99,52 @@ impl Cluster {
         };
         let mut nodes = BTreeMap::from([1, 2, 3].map(spawn));
         nodes.values_mut().for_each(Broker::wait_until_ready);
-        Self { nodes, consoles, runtime: Runtime::new().unwrap(), _home: home }
+        let (session, runtime) = (OnceLock::new(), Runtime::new().unwrap());
+        Self { nodes, consoles, session, registry: None, registry_port, runtime, home }
+    }
+
+    fn start_registry(&mut self) {
+        let listener = format!("127.0.0.1:{}", self.registry_port);
+        let settings = [("schema.registry.listener", &*listener), ("metrics.listener", "")];
+        let (data, log) =
+            (self.home.path().join("registry"), self.home.path().join("registry.log"));
+        self.registry = Some(Broker::start(data.to_str().unwrap(), &log, &settings));
+    }
+
+    fn client(&self) -> ClientBuilder {
+        let builder = Client::builder(&self.nodes[&1].address.to_string());
+        LOGIN.into_iter().fold(builder, |builder, (name, value)| builder.set(name, value))
+    }
+
+    /// The library for HTTP shows no headers of a response.
+    fn log_in(&self) -> Option<String> {
+        let mut console = TcpStream::connect(("127.0.0.1", self.consoles[&1])).ok()?;
+        let (login, mut response) = (r#"{"user":"admin","password":"secret"}"#, String::new());
+        let head = "POST /api/login HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/json";
+        write!(console, "{head}\r\nContent-Length: {}\r\n\r\n{login}", login.len()).ok()?;
+        console.read_to_string(&mut response).ok()?;
+        Some(response.split_once("set-cookie: ")?.1.split_once(';')?.0.to_owned())
+    }
+
+    /// Whether the command and the console find the record of `orders` that has a schema, or say that they lack it.
+    fn expect_search(&self, has_registry: bool) {
+        let outcome =
+            |is_found, text: &str| (is_found, text.contains("their schema is not available"));
+        let wanted = (has_registry, !has_registry);
+        expect("consume", wanted, || {
+            let output = self.run(&format!(
+                "consume orders --match $=new -r http://127.0.0.1:{}",
+                self.registry_port
+            ));
+            outcome(
+                output.status.success() && !output.stdout.is_empty(),
+                &String::from_utf8_lossy(&output.stderr),
+            )
+        });
+        expect("/api/topics/NAME/records", wanted, || {
+            let lines = self.get(1, "api/topics/orders/records?q=%24%3Dnew");
+            outcome(lines.contains(r#""end":"complete""#) && lines.lines().count() > 1, &lines)
+        });
     }
 
     fn run(&self, line: &str) -> std::process::Output {
@@ -80,6 +152,8 @@ impl Cluster {
         command
             .args(line.split(' '))
             .args(["--bootstrap-server", &self.nodes[&1].address.to_string()])
+            .arg("--command-config")
+            .arg(self.home.path().join("login"))
             .output()
             .unwrap()
     }
@@ -99,7 +173,13 @@ impl Cluster {
             Environment::default().net,
             format!("http://127.0.0.1:{}/{path}", self.consoles[&node]),
         );
-        self.runtime.block_on(http::get(&*net, &url, None)).unwrap_or_default()
+        let login = match path {
+            "metrics" => ("authorization", "Bearer a-token-for-the-metrics".to_owned()),
+            _ => ("cookie", self.session.get().cloned().unwrap_or_default()),
+        };
+        self.runtime
+            .block_on(http::get_with_headers(&*net, &url, None, &[login]))
+            .unwrap_or_default()
     }
 
     fn console(&self, path: &str) -> Value {
@@ -215,7 +295,7 @@ impl Cluster {
 
     /// `audit` has only committed, `billing` has no commit in orders-0, and the workers of `queue` have left.
     async fn fill(&self) {
-        let client = || Client::builder(&self.nodes[&1].address.to_string());
+        let client = || self.client();
         let (admin, producer) =
             (client().build().unwrap().admin(), client().build().unwrap().producer().unwrap());
         let sharer = client().set("group.id", "queue").build().unwrap();
@@ -239,6 +319,11 @@ impl Cluster {
             for _ in 0..count {
                 let mut record = Record::to(topic).value("v");
                 record.partition = Some(partition);
+                // The Avro string "new", with the first id of the registry.
+                record.value = record
+                    .value
+                    .filter(|_| topic != "orders")
+                    .or(Some(b"\0\0\0\0\x01\x06new"[..].into()));
                 producer.send(record).await.unwrap().await.unwrap();
             }
         }
@@ -276,6 +361,9 @@ fn expect<T: PartialEq + Debug>(surface: &str, wanted: T, look: impl Fn() -> T) 
 #[test]
 fn all_surfaces_agree_in_each_broken_state() {
     let mut cluster = Cluster::start();
+    expect("/api/login", true, || {
+        cluster.log_in().is_some_and(|cookie| cluster.session.set(cookie).is_ok())
+    });
     cluster.expect_nodes("healthy", &[1, 2, 3]);
     for (topic, replicas) in
         [("orders", "3:1:2,2:3:1"), ("jobs", "1:2:3,3:2:1"), ("gone", "1:2:3"), ("solo", "3")]
@@ -289,10 +377,25 @@ fn all_surfaces_agree_in_each_broken_state() {
     let healthy = State { health: "healthy", up: &[1, 2, 3], leaderless: 0, under_replicated: 0 };
     cluster.expect(&healthy, [Some(7), Some(10), Some(7)]);
 
+    // The registry is stopped, and starts. No surface has the schema in its cache.
+    cluster.expect_search(false);
+    cluster.expect_nodes("healthy", &[1, 2, 3]);
+    cluster.start_registry();
+    expect("the registry", Ok(Some(1)), || {
+        let url =
+            format!("http://127.0.0.1:{}/subjects/orders-value/versions", cluster.registry_port);
+        let (net, schema) =
+            (Environment::default().net, json!({"schema": r#""string""#}).to_string());
+        let registered = cluster.runtime.block_on(http::post_json(&*net, &url, None, schema));
+        registered
+            .map(|text| serde_json::from_str::<Value>(&text).unwrap()["id"].as_i64())
+            .map_err(|error| error.to_string())
+    });
+    cluster.expect_search(true);
+
     // Deleted records, and a deleted topic.
     cluster.runtime.block_on(async {
-        let admin =
-            Client::builder(&cluster.nodes[&1].address.to_string()).build().unwrap().admin();
+        let admin = cluster.client().build().unwrap().admin();
         for (topic, partition, before) in [("orders", 0, 2), ("orders", 1, 4), ("jobs", 1, 1)] {
             admin.delete_records(&TopicPartition::new(topic, partition), before).await.unwrap();
         }

@@ -120,3 +120,105 @@ async fn the_commands_in_the_history_undo_each_change() {
     shell.ok("topic empty t");
     shell.shows("changes --since 1h-ago --match records", "deleted the records of t-0 before 2");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_topic_is_invisible_and_comes_back_with_its_offsets_settings_and_groups() {
+    let mut shell = Shell::start(&[]).await;
+    shell.ok("topic create t -p 2 -c retention.ms=30d");
+    assert_eq!(shell.call("produce t -p 1", "a\nb\nc\nd\n").0, 0);
+    shell.ok("topic trim t:1 --before 1");
+    shell.ok("group seek g --new -t t:1 --to 3");
+    shell.ok("topics --delete --topic t");
+    assert!(!shell.ok("topic list --json").contains("\"t\""));
+    let admin = shell.broker.client().build().unwrap().admin();
+    assert!(admin.list_group_offsets("g").await.unwrap().is_empty());
+    shell.shows("changes", "undo: kalda topic undelete t --id=");
+    shell.broker.restart().await;
+
+    // Another topic takes the name, and the group reads that topic too.
+    shell.ok("topic create t");
+    assert_eq!(shell.call("produce t", "new\n").0, 0);
+    shell.ok("group seek g --new -t t --to 1");
+    shell.refuses("topic undelete t", "--as NAME");
+    shell.shows("topic undelete t --as old --dry-run", "Would undelete");
+    shell.ok("topic undelete t --as old");
+    for _ in 0..2 {
+        assert_eq!(shell.ok("consume old -e -q -f %o%s,"), "1b,2c,3d,");
+        assert_eq!(shell.ok("consume t -e -q"), "new");
+        shell.shows("topic describe old", "retention.ms=2592000000");
+        let offsets = admin.list_group_offsets("g").await.unwrap();
+        let offsets = Vec::from_iter(
+            offsets.iter().map(|(at, committed)| format!("{at}:{}", committed.offset)),
+        );
+        assert_eq!(offsets, ["old-1:3", "t-0:1"]);
+        shell.broker.restart().await;
+    }
+    shell.refuses("topic undelete t", "keeps no such");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_purge_an_erasure_and_the_end_of_its_time_make_a_deletion_final() {
+    let shell = Shell::start(&[]).await;
+    let has_bytes = |topic: &str| {
+        let names = std::fs::read_dir(shell.broker.directory().join("data"))
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name());
+        names.into_iter().any(|name| name.to_string_lossy().starts_with(&format!("{topic}-0.")))
+    };
+    for topic in ["purged", "erased", "replaced"] {
+        shell.ok(&format!("topic create {topic}"));
+        assert_eq!(shell.call(&format!("produce {topic} -K:"), "anna:1\n").0, 0);
+        shell.ok(&format!("topic delete {topic}"));
+        assert!(has_bytes(topic));
+    }
+    shell.ok("topic create replaced");
+    shell.ok("topic purge purged");
+    shell.shows("topic erase erased --key anna --dry-run", "purges the topic erased");
+    assert!(has_bytes("erased"));
+    shell.ok("topic erase erased,replaced --key anna");
+    for topic in ["purged", "erased", "replaced"] {
+        assert!(!has_bytes(topic), "{topic}");
+        shell.refuses(&format!("topic undelete {topic}"), "keeps no such");
+    }
+    shell.ok("configs --alter --entity-type brokers --entity-default --add-config deleted.topic.retention.ms=1");
+    shell.ok("topic create late");
+    assert_eq!(shell.call("produce late", "a\n").0, 0);
+    shell.ok("topic delete late");
+    let deadline = std::time::Instant::now() + LONG;
+    while has_bytes("late") {
+        assert!(std::time::Instant::now() < deadline);
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_undeletion_names_what_is_gone_and_gives_nobody_a_right() {
+    let mut shell = Shell::start(OPEN_AUTHORIZER).await;
+    shell.ok("topic create salaries -p 2");
+    for partition in 0..2 {
+        assert_eq!(
+            shell.call(&format!("produce salaries -p {partition}"), &format!("{partition}\n")).0,
+            0
+        );
+    }
+    for topic in ["salaries", "public", "pay"] {
+        shell.ok(&format!(
+            "acls --add --allow-principal User:ANONYMOUS --operation All --topic {topic}"
+        ));
+    }
+    shell.ok("acls --add --deny-principal User:analyst --operation Read --topic salaries");
+    shell.ok("acls --add --allow-principal User:intern --operation Read --topic public");
+    shell.ok("topic delete salaries");
+    shell.broker.stop().await;
+    let entries = std::fs::read_dir(shell.broker.directory().join("data"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let lost = entries.into_iter().find(|path| path.to_string_lossy().contains("salaries-0."));
+    std::fs::remove_dir_all(lost.unwrap()).unwrap();
+    shell.broker.restart().await;
+    shell.refuses("topic undelete salaries", "partition 0: no broker has its records");
+    shell.refuses("topic undelete salaries --partial --as public", "User:intern may read public");
+    assert_eq!(shell.call("topic undelete salaries --partial --as pay", "").0, 4);
+    assert_eq!(shell.ok("consume pay -e -q"), "1");
+    shell.shows("acls --list --topic pay", "User:analyst");
+}

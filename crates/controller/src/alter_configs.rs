@@ -342,7 +342,11 @@ impl Controller<'_> {
 }
 
 impl Controller<'_> {
-    fn records_of(&self, resource: &ConfigResource, changes: Changes) -> Vec<MetadataRecord> {
+    pub(crate) fn records_of(
+        &self,
+        resource: &ConfigResource,
+        changes: Changes,
+    ) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
         if let Some(value) = changes.get(MIN_INSYNC_REPLICAS) {
             let now = self.image.configs.value(resource, MIN_INSYNC_REPLICAS);
@@ -355,6 +359,9 @@ impl Controller<'_> {
             let before = self.image.configs.value(resource, ERASE_ORDERS);
             let both = [before, orders.as_deref()].map(Option::unwrap_or_default);
             let remembered = self.ledger_changes(&resource.name, both);
+            if !remembered.is_empty() {
+                records.extend(self.purge_earlier(&resource.name));
+            }
             records.extend(self.records_of(&ConfigResource::ledger(), remembered));
         }
         records.extend(changes.into_iter().map(|(name, value)| {

@@ -32,10 +32,10 @@ type Settings = BTreeMap<String, String>;
 type Planned<'a> = BTreeMap<String, &'a str>;
 
 /// A topic that passed all checks.
-struct TopicPlan {
-    id: TopicId,
-    partitions: BTreeMap<i32, PartitionRegistration>,
-    settings: Settings,
+pub(crate) struct TopicPlan {
+    pub(crate) id: TopicId,
+    pub(crate) partitions: BTreeMap<i32, PartitionRegistration>,
+    pub(crate) settings: Settings,
 }
 
 impl Controller<'_> {
@@ -105,9 +105,6 @@ impl Controller<'_> {
         planned: &Planned<'_>,
         partitions_left: &mut usize,
     ) -> Result<TopicPlan, Refusal> {
-        validate_topic_name(&topic.name).map_err(|invalid| {
-            Refusal::new(ErrorCode::InvalidTopicException, invalid.to_string())
-        })?;
         self.check_name_is_free(&topic.name, planned)?;
         let settings = self.topic_settings(topic)?;
         let recovery = self.recovery_of_new(&settings)?;
@@ -140,7 +137,14 @@ impl Controller<'_> {
         Ok(TopicPlan { id, partitions, settings })
     }
 
+    pub(crate) fn check_new_name(&self, name: &str) -> Result<(), Refusal> {
+        self.check_name_is_free(name, &Planned::new())
+    }
+
     fn check_name_is_free(&self, name: &str, planned: &Planned<'_>) -> Result<(), Refusal> {
+        validate_topic_name(name).map_err(|invalid| {
+            Refusal::new(ErrorCode::InvalidTopicException, invalid.to_string())
+        })?;
         if self.image.topics.by_name(name).is_some() {
             let text = format!("Topic '{name}' already exists.");
             return Err(Refusal::new(ErrorCode::TopicAlreadyExists, text));
@@ -396,7 +400,7 @@ impl TopicPlan {
         ]
     }
 
-    fn push_records(self, name: &str, records: &mut Vec<MetadataRecord>) {
+    pub(crate) fn push_records(self, name: &str, records: &mut Vec<MetadataRecord>) {
         records
             .push(MetadataRecord::Topic(TopicRecord { name: name.to_owned(), topic_id: self.id }));
         for (setting, value) in self.settings {

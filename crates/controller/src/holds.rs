@@ -2,7 +2,7 @@
 
 use kalda_extensions::state::hold::{NOTE, StoredHold};
 use kalda_metadata::ConfigResource;
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, WallMs};
 use kalda_protocol::messages::incremental_alter_configs::AlterConfigsResource;
 
 use crate::Controller;
@@ -31,8 +31,8 @@ impl Controller<'_> {
         }
         // A renewal does not read the other holds.
         if !is_known {
-            let (expired, valid): (Vec<_>, Vec<_>) =
-                self.image.holds().partition(|old| old.until_ms() <= new.renewed_ms);
+            let (valid, expired): (Vec<_>, Vec<_>) =
+                self.image.holds().partition(|old| self.image.keeps(old, WallMs(new.renewed_ms)));
             let own = valid.iter().filter(|old| old.principal == new.principal).count();
             if own >= HOLDS_PER_PRINCIPAL_MAX && !new.principal.is_empty() {
                 return None;

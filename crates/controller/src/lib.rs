@@ -17,6 +17,7 @@ mod create_partitions;
 mod create_topics;
 mod delegation_tokens;
 mod delete_topics;
+mod deleted_topics;
 mod directories;
 mod disk_space;
 mod diskless_topics;

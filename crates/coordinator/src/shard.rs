@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId};
+use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::stored::group::{GroupKey, GroupMetadataValue};
 
@@ -72,10 +72,17 @@ impl GroupShard {
         }
     }
 
-    /// Deletes the offsets of deleted topics, and their partitions in share groups.
-    pub fn on_topic_deleted(&mut self, topics: &[String]) -> Decision {
-        let offsets = topics.iter().flat_map(|topic| self.offsets.delete_topic(topic));
-        let shares = self.shares.iter().flat_map(|(id, group)| group.without_topics(id, topics));
+    /// Deletes the offsets of the `deleted` topics, or puts them aside while a topic can come back. Share groups lose
+    /// the topics that are `gone` for good.
+    pub fn on_topics_deleted(
+        &mut self,
+        cx: &Context<'_>,
+        deleted: &[(String, TopicId)],
+        gone: &[TopicId],
+    ) -> Decision {
+        let offsets =
+            deleted.iter().flat_map(|(name, id)| self.offsets.of_deleted_topic(cx, name, *id));
+        let shares = self.shares.iter().flat_map(|(id, group)| group.without_topics(id, gone));
         let records = offsets.chain(shares).collect();
         Decision { records, after: self.last_replayed, ..Decision::default() }
     }

@@ -62,6 +62,7 @@ impl GroupShard {
             ("streams", state.name(), state.members.len(), state.group.metadata.epoch)
         };
         let topics = self.offsets.of_group(id).into_iter().flatten();
+        let topics = topics.filter(|(topic, _)| !crate::offsets::is_hidden(topic));
         let offsets = topics.map(|(topic, partitions)| {
             let offsets = partitions.iter().map(|(index, it)| (*index, Offset(it.offset)));
             (topic.clone(), offsets.collect())

@@ -6,6 +6,9 @@ pub const ERASE_ORDERS: &str = "erase.orders";
 /// The topic setting that refuses the deletion of the topic and of its records to everybody.
 pub const DELETION_PROTECTION: &str = "deletion.protection";
 
+/// The topic setting with the name under which the object store knows a topic that was undeleted under another.
+pub const STORED_NAME: &str = "store.name";
+
 /// The setting of all brokers with the ids that must not register again. No copy carries it to another cluster.
 pub const DECOMMISSIONED: &str = "broker.decommissioned.list";
 
@@ -94,7 +97,7 @@ impl Purpose {
             Class::Table => table,
             Class::Throttle => throttle,
             Class::View => view,
-            Class::State => state,
+            Class::State => state || self == Self::Recovery && name == STORED_NAME,
             Class::Protection => protection,
         }
     }

@@ -1,11 +1,13 @@
 //! What a term sees of a key or a value: plain bytes, data with a schema as JSON, or a number of Java's serializers.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use kalda_records::RecordView;
-use kalda_schemas::{Absence, Catalog, Framed, LIKELY_IDS, SchemaId, Side};
+use kalda_schemas::{Absence, Catalog, Framed, LIKELY_IDS, Schema, SchemaId, Side};
 
 use crate::java;
+use crate::named::Named;
 
 /// A record, wherever it was read.
 pub trait Record {
@@ -47,6 +49,8 @@ pub(crate) type Applies = Result<Option<bool>, NoSchema>;
 pub(crate) struct Data<'a> {
     pub(crate) bytes: &'a [u8],
     form: Form<'a>,
+    /// That of a decoded form, if it was needed.
+    schema: Option<Arc<Schema>>,
     /// A larger text is not parsed.
     json_bytes_max: usize,
 }
@@ -69,7 +73,7 @@ impl<'a> Data<'a> {
         json_bytes_max: usize,
     ) -> Option<Self> {
         let bytes = record.data(side)?;
-        let mut data = Self { bytes, form: Form::Plain, json_bytes_max };
+        let mut data = Self { bytes, form: Form::Plain, schema: None, json_bytes_max };
         let header = record.header_pairs().filter(|(name, _)| *name == side.header()).last();
         let Some(framed) = Framed::read(bytes, header.map(|(_, value)| value)) else {
             return Some(data);
@@ -83,7 +87,9 @@ impl<'a> Data<'a> {
             return Some(Self { form: Form::Decoded(text.into()), ..data });
         }
         data.form = match (catalog.find(framed.id, side), framed.id) {
-            (Ok(schema), _) => schema
+            (Ok(schema), _) => data
+                .schema
+                .insert(schema)
                 .show(framed.position, framed.data)
                 .map_or(Form::Unfit, |json| Form::Decoded(json.into())),
             (Err(Absence::Unregistered), SchemaId::Number(id)) if !LIKELY_IDS.contains(&id) => {
@@ -92,6 +98,15 @@ impl<'a> Data<'a> {
             (Err(absence), id) => Form::Lacking(NoSchema { id, absence }),
         };
         Some(data)
+    }
+
+    /// Whether this is what a user has named.
+    pub(crate) fn is(&self, named: &Named, is_of_number: bool) -> Applies {
+        let Form::Decoded(_) = self.form else {
+            return self.test_text(is_of_number, |bytes| named.is_plain(bytes));
+        };
+        let found = self.json().and_then(|json| kalda_json::parse(json).ok());
+        Ok(found.map(|found| named.is_decoded(&found, self.schema.as_deref().into_iter())))
     }
 
     /// Tests the text that a user sees. `is_of_number` says that the test looks for a number.

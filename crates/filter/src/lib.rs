@@ -9,6 +9,7 @@ mod words;
 mod data;
 pub mod java;
 mod mistakes;
+pub mod named;
 mod query;
 mod term;
 

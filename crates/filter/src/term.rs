@@ -9,6 +9,7 @@ use time::format_description::well_known::Rfc3339;
 use crate::Word;
 use crate::data::{Applies, Data};
 use crate::json_term::JsonTerm;
+use crate::named::Named;
 use crate::query::Purpose;
 use crate::words::{Parts, Subject};
 
@@ -30,7 +31,7 @@ pub(crate) enum Test {
 #[derive(Clone, Debug)]
 pub(crate) enum Text {
     Any,
-    Equals(String),
+    Equals(Named),
     Begins(String),
     /// In any case.
     Contains(Regex),
@@ -111,7 +112,7 @@ fn milliseconds(text: &str) -> Result<i64, String> {
 impl Text {
     /// Reads an operator with its operand. `None` if the operator does not compare texts.
     fn parse(text: &str) -> Result<Option<Self>, String> {
-        let equals = text.strip_prefix('=').map(|rest| Self::Equals(rest.to_owned()));
+        let equals = text.strip_prefix('=').map(|rest| Self::Equals(Named::of_text(rest)));
         let begins = text.strip_prefix("^=").map(|rest| Self::Begins(rest.to_owned()));
         let contains = text.strip_prefix('~').map(Self::containing).transpose()?;
         Ok(equals.or(begins).or(contains).or(text.is_empty().then_some(Self::Any)))
@@ -125,7 +126,7 @@ impl Text {
     pub(crate) fn matches(&self, bytes: &[u8]) -> bool {
         match self {
             Self::Any => true,
-            Self::Equals(text) => bytes == text.as_bytes(),
+            Self::Equals(named) => named.text().is_some_and(|text| bytes == text.as_bytes()),
             Self::Begins(text) => bytes.starts_with(text.as_bytes()),
             Self::Contains(part) => part.is_match(bytes),
         }
@@ -134,7 +135,8 @@ impl Text {
     pub(crate) fn applies_to(&self, data: &Data<'_>) -> Applies {
         let wanted = match self {
             Self::Any => "",
-            Self::Equals(text) | Self::Begins(text) => text,
+            Self::Equals(named) => named.text().unwrap_or_default(),
+            Self::Begins(text) => text,
             Self::Contains(part) => part.as_str(),
         };
         let is_long =
@@ -143,6 +145,9 @@ impl Text {
             return Ok(Some(true));
         }
         let is_of_number = data.bytes.len() == 8 && Decimal::parse(wanted).is_some();
-        data.test_text(is_of_number, |bytes| self.matches(bytes))
+        match self {
+            Self::Equals(named) => data.is(named, is_of_number),
+            _ => data.test_text(is_of_number, |bytes| self.matches(bytes)),
+        }
     }
 }

@@ -66,6 +66,19 @@ fn matches(terms: &str, key: &[u8], value: &[u8]) -> bool {
 }
 
 #[test]
+fn a_key_is_the_same_in_each_spelling() {
+    let doc = r#"{"state":"NEW","total":0,"private":false}"#;
+    for key in [encoded(1, doc), encoded(2, doc), encoded(3, doc), doc.replace(',', ", ").into()] {
+        assert!(matches(r#"key={"private":false,"total":0,"state":"NEW"}"#, &key, b""), "{key:?}");
+        assert!(!matches(r#"key={"private":false,"total":1,"state":"NEW"}"#, &key, b""), "{key:?}");
+    }
+    assert!(matches("key={}", &encoded(2, doc), b""), "Protobuf fills in its defaults");
+    for key in [&b"anna"[..], b"\"anna\"", &encoded(4, "\"anna\"")] {
+        assert!(matches("key=anna", key, b"") && !matches("-key=anna", key, b""), "{key:?}");
+    }
+}
+
+#[test]
 fn a_term_means_the_same_in_all_encodings() {
     let new = r#"{"private":false,"total":0,"state":"NEW"}"#;
     let paid = r#"{"private":true,"total":120,"state":"PAID"}"#;

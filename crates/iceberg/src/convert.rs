@@ -11,7 +11,7 @@ use kalda_schemas::{Format, SchemaId, SelfDescribed, Side};
 use crate::envelope::{self, Event};
 use crate::files::{Finished, NewFile, Plan, Row};
 use crate::latest::Keys;
-use crate::lookup::{self, Found, Lookup, SCHEMAS_MAX};
+use crate::lookup::{self, Found, KeyJson, Lookup, SCHEMAS_MAX};
 use crate::schema::Schema;
 use crate::state::BadRows;
 use crate::{Error, Result, Wish, pause};
@@ -63,7 +63,7 @@ pub(crate) struct Converter<'a> {
 #[derive(Clone, Copy)]
 struct Head<'a> {
     record: &'a ConsumedRecord,
-    key_json: Option<&'a str>,
+    key_json: &'a KeyJson,
     effect: Effect,
     flaw: Option<&'a str>,
     bytes: Option<&'a [u8]>,
@@ -131,13 +131,12 @@ impl<'a> Converter<'a> {
         wish: &'a Wish,
         registry: &'a Schemas,
         mut schema: Schema,
-        mut bad_rows: BadRows,
+        bad_rows: BadRows,
     ) -> Result<Self> {
         let (own, mut lookup) = (Own::of(wish), Lookup::new(registry, &wish.source));
         schema.origins.last_early_id.get_or_insert(schema.last_id);
         lookup.expects_registry =
             schema.columns.iter().any(|it| !it.name.starts_with("_kafka_") && it.name != "value");
-        bad_rows.doubt = None;
         let (schema, plain) = own.plain(wish.settings.mode, &schema)?;
         let file = NewFile::new(&schema)?;
         let (finished, keys, plans, cells, event) = Default::default();
@@ -161,7 +160,7 @@ impl<'a> Converter<'a> {
     pub(crate) async fn add(&mut self, record: &ConsumedRecord) -> Result<()> {
         let (settings, value) = (&self.wish.settings, record.value.as_deref());
         let key_json = self.key_json(record).await?;
-        let head = Head::of(record, key_json.as_deref());
+        let head = Head::of(record, &key_json);
         let flaw = match (settings.mode, value) {
             (Mode::Schema, Some(value)) => match self.add_decoded(head, value).await? {
                 Ok(effect) => {
@@ -202,11 +201,11 @@ impl<'a> Converter<'a> {
         self.file.add(&self.plain, &self.cells).map(|()| self.on_added(head))
     }
 
-    pub(crate) async fn key_json(&mut self, record: &ConsumedRecord) -> Result<Option<String>> {
+    pub(crate) async fn key_json(&mut self, record: &ConsumedRecord) -> Result<KeyJson> {
         match record.key.as_deref().and_then(|key| self.self_described(key)) {
-            Some(key) => Ok(Some(key.payload.to_string())),
-            None if self.own == Own::Schema => self.lookup.key_json(record).await,
-            None => Ok(None),
+            Some(key) => Ok(KeyJson { own: Some(key.payload.to_string()), others: Vec::new() }),
+            None if self.own == Own::Schema => self.lookup.key(record).await,
+            None => Ok(KeyJson::default()),
         }
     }
 
@@ -235,7 +234,7 @@ impl<'a> Converter<'a> {
             None => {}
         }
         if self.wish.settings.rows == Rows::Latest {
-            self.keys.add(head.row());
+            self.keys.add(head.row(), &head.key_json.others);
         }
     }
 
@@ -268,8 +267,7 @@ impl<'a> Converter<'a> {
             return Ok(Err(Flaw::Value(format!("{} lacks the message of the value", found.name))));
         };
         // Binary data also decodes with a wrong schema, so a guess keeps the bytes.
-        let is_guess =
-            (framed.is_none() || found.doubt.is_some()) && found.schema.format() != Format::Json;
+        let is_guess = framed.is_none() && found.schema.format() != Format::Json;
         let head = Head { bytes: is_guess.then_some(value), schema_id: found.number, ..head };
         self.add_message(head, &found, message, data)
     }
@@ -294,9 +292,6 @@ impl<'a> Converter<'a> {
         let effect = effect.and_then(|effect| self.check_key(head.record).map(|()| effect));
         if let (Ok(_), Ok((_, plan))) = (&effect, &self.plans[&(found.id, message)]) {
             self.file.add(plan, &self.cells)?;
-            if self.bad_rows.doubt.is_none() {
-                self.bad_rows.doubt.clone_from(&found.doubt);
-            }
         }
         Ok(effect)
     }
@@ -374,7 +369,7 @@ impl<'a> Converter<'a> {
 }
 
 impl<'a> Head<'a> {
-    fn of(record: &'a ConsumedRecord, key_json: Option<&'a str>) -> Self {
+    fn of(record: &'a ConsumedRecord, key_json: &'a KeyJson) -> Self {
         let effect = if record.value.is_some() { Effect::Set } else { Effect::Delete };
         Self { record, key_json, effect, flaw: None, bytes: None, schema_id: None, type_name: None }
     }
@@ -384,7 +379,7 @@ impl<'a> Head<'a> {
         Row {
             place: Some((record.partition.partition, record.offset.0)),
             key: record.key.as_deref(),
-            key_json: self.key_json.map(str::as_bytes),
+            key_json: self.key_json.own.as_deref().map(str::as_bytes),
             timestamp: record.timestamp.checked_mul(1000).filter(|_| record.timestamp != -1),
             value: self.bytes,
             is_tombstone: self.effect == Effect::Delete,

@@ -21,11 +21,10 @@ const ENTRY_BYTES: usize = 128;
 
 /// The newest record of each key that a turn has read.
 ///
-/// Keys are equal if their bytes or their JSON are, so the id of their schema does not count. Nothing iterates the maps.
+/// Keys are equal if they share one of their [`names`]. Nothing iterates the map.
 #[derive(Default)]
 pub(crate) struct Keys {
-    by_bytes: HashMap<Box<[u8]>, usize>,
-    by_json: HashMap<Box<[u8]>, usize>,
+    by_name: HashMap<Box<[u8]>, usize>,
     newest: Vec<Newest>,
     bytes: usize,
 }
@@ -50,21 +49,33 @@ impl Newest {
     }
 }
 
+/// The bytes of a key, and what a user sees of it: its JSON, and a string without its quotation marks.
+pub(crate) fn names<'a>(
+    key: Option<&'a [u8]>,
+    json: Option<&'a [u8]>,
+    others: &'a [String],
+) -> impl Iterator<Item = &'a [u8]> {
+    let bare = |json: &'a [u8]| json.strip_circumfix(b"\"", b"\"").unwrap_or(json);
+    key.into_iter().chain(json.into_iter().chain(others.iter().map(String::as_bytes)).map(bare))
+}
+
 impl Keys {
-    pub(crate) fn add(&mut self, row: Row<'_>) {
+    /// `others` is the JSON of the key in other versions of its schema.
+    pub(crate) fn add(&mut self, row: Row<'_>, others: &[String]) {
         if row.key.is_none() {
             return;
         }
-        let (new, at) = (Newest::of(row), self.find(row).unwrap_or(self.newest.len()));
+        let known = names(row.key, row.key_json, others).find_map(|name| self.by_name.get(name));
+        let (new, at) = (Newest::of(row), known.copied().unwrap_or(self.newest.len()));
         match self.newest.get_mut(at) {
             Some(known) if new.follows(*known) => *known = new,
             Some(_) => {}
             None => self.newest.push(new),
         }
-        for (map, key) in [(&mut self.by_bytes, row.key), (&mut self.by_json, row.key_json)] {
-            if let Some(key) = key.filter(|it| !map.contains_key(*it)) {
-                map.insert(key.into(), at);
-                self.bytes += key.len() + ENTRY_BYTES;
+        for name in names(row.key, row.key_json, others) {
+            if !self.by_name.contains_key(name) {
+                self.by_name.insert(name.into(), at);
+                self.bytes += name.len() + ENTRY_BYTES;
             }
         }
     }
@@ -74,7 +85,7 @@ impl Keys {
     }
 
     fn find(&self, row: Row<'_>) -> Option<usize> {
-        self.by_bytes.get(row.key?).or_else(|| self.by_json.get(row.key_json?)).copied()
+        names(row.key, row.key_json, &[]).find_map(|name| self.by_name.get(name)).copied()
     }
 
     /// Whether a row of the table must go. If it is the newer one, the new rows of its key go instead.

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kalda_client::ConsumedRecord;
+use kalda_inspect::named;
+use kalda_inspect::schema_ids::ids_of;
 use kalda_inspect::schemas::{SchemaError, Schemas};
 use kalda_schemas::{Format, Framed, Guid, Schema, SchemaId, SelfDescribed, Side, Style, percent};
 
@@ -27,7 +29,8 @@ pub(crate) struct Lookup<'a> {
     /// Or why there is none. `None` stands for the values without an id.
     values: BTreeMap<Option<SchemaId>, Result<Arc<Found>, String>>,
     keys: BTreeMap<SchemaId, Option<KeySchema>>,
-    has_key_subject: Option<bool>,
+    #[expect(clippy::option_option, reason = "not asked yet, or no subject")]
+    key_versions: Option<Option<Vec<KeySchema>>>,
     /// The schemas that records have brought along, by their text.
     brought: BTreeMap<String, Result<Arc<Found>, String>>,
     brought_count: u128,
@@ -39,6 +42,40 @@ struct KeySchema {
     other_type: Option<String>,
 }
 
+impl KeySchema {
+    fn json(&self, position: Option<&[u8]>, data: &[u8]) -> Option<String> {
+        let json = self.schema.decode(position, data, Style::Readable).ok()?;
+        // Two types with the same fields are different keys. An `int` that becomes a `long` is the same key.
+        let other_type = self.other_type.as_deref().filter(|_| json.starts_with('{'));
+        Some(match self.schema.later_message(position, data).or(other_type) {
+            Some(name) => format!(r#"{{"{name}":{json}}}"#),
+            None => json,
+        })
+    }
+
+    /// The JSON of a key in each version of its type.
+    fn in_other_versions(&self, key: Framed<'_>, versions: &[Self]) -> Vec<String> {
+        let is_first_message = self.schema.later_message(key.position, key.data).is_none();
+        let Some(value) = named::decode(&self.schema, key).ok().filter(|_| is_first_message) else {
+            return Vec::new();
+        };
+        let versions =
+            Vec::from_iter(versions.iter().filter(|version| version.other_type == self.other_type));
+        let schemas = Vec::from_iter(versions.iter().map(|version| &*version.schema));
+        let encoded = versions.iter().zip(named::in_versions(&value, &schemas));
+        encoded.filter_map(|(version, data)| version.json(None, &data.ok()?)).collect()
+    }
+}
+
+/// What a key reads as.
+#[derive(Default)]
+pub(crate) struct KeyJson {
+    /// For the column.
+    pub(crate) own: Option<String>,
+    /// What rows of the same key have there, if other versions of its schema have written them.
+    pub(crate) others: Vec<String>,
+}
+
 /// The schema of a value.
 pub(crate) struct Found {
     pub(crate) id: SchemaId,
@@ -46,8 +83,6 @@ pub(crate) struct Found {
     pub(crate) name: String,
     pub(crate) number: Option<i64>,
     pub(crate) schema: Arc<Schema>,
-    /// Why the producer may have meant another schema.
-    pub(crate) doubt: Option<String>,
 }
 
 pub(crate) fn framed<'a>(
@@ -61,14 +96,14 @@ pub(crate) fn framed<'a>(
 
 impl<'a> Lookup<'a> {
     pub(crate) fn new(registry: &'a Schemas, topic: &'a str) -> Self {
-        let (values, keys, has_key_subject, brought, brought_count) = Default::default();
+        let (values, keys, key_versions, brought, brought_count) = Default::default();
         Self {
             registry,
             topic,
             expects_registry: false,
             values,
             keys,
-            has_key_subject,
+            key_versions,
             brought,
             brought_count,
         }
@@ -87,7 +122,7 @@ impl<'a> Lookup<'a> {
             let id = SchemaId::Guid(Guid(self.brought_count.to_be_bytes()));
             let schema = value.avro_schema().map_err(|why| format!("{OWN_SCHEMA}: {why}"))?;
             let name = OWN_SCHEMA.to_owned();
-            Ok(Arc::new(Found { id, name, number: None, schema: Arc::new(schema), doubt: None }))
+            Ok(Arc::new(Found { id, name, number: None, schema: Arc::new(schema) }))
         });
         found.clone()
     }
@@ -108,33 +143,46 @@ impl<'a> Lookup<'a> {
         Ok(found)
     }
 
-    /// The key as JSON, if it has a schema.
-    pub(crate) async fn key_json(&mut self, record: &ConsumedRecord) -> Result<Option<String>> {
-        let key = record.key.as_deref().and_then(|key| framed(record, key, Side::Key));
-        let Some(Framed { id, position, data }) = key else { return Ok(None) };
-        if self.has_key_subject.is_none() {
-            self.has_key_subject = Some(Box::pin(self.latest(Side::Key)).await?.is_some());
+    /// The key as JSON, unless it is plain text or bytes.
+    pub(crate) async fn key(&mut self, record: &ConsumedRecord) -> Result<KeyJson> {
+        let Some(key) = record.key.as_deref() else { return Ok(KeyJson::default()) };
+        let plain = || KeyJson { own: named::shown_json(key), others: Vec::new() };
+        let Some(framed) = framed(record, key, Side::Key) else { return Ok(plain()) };
+        if self.key_versions.is_none() {
+            self.key_versions = Some(Box::pin(self.load_key_versions()).await?);
         }
         // A number of eight bytes begins like an id.
-        if self.has_key_subject == Some(false) {
-            return Ok(None);
-        }
-        if !self.keys.contains_key(&id) {
+        let Some(Some(versions)) = &self.key_versions else { return Ok(plain()) };
+        if !self.keys.contains_key(&framed.id) {
             if self.keys.len() >= SCHEMAS_MAX {
                 self.keys.clear();
             }
-            let schema = Box::pin(self.key_schema(id)).await?;
-            self.keys.insert(id, schema);
+            let schema = Box::pin(self.key_schema(framed.id)).await?;
+            self.keys.insert(framed.id, schema);
         }
-        let Some(KeySchema { schema, other_type }) = &self.keys[&id] else { return Ok(None) };
-        let json = schema.decode(position, data, Style::Readable).ok();
-        // Two types with the same fields are different keys. An `int` that becomes a `long` is the same key.
-        let has_fields = json.as_ref().is_some_and(|it| it.starts_with('{'));
-        let other_type = other_type.as_deref().filter(|_| has_fields);
-        Ok(match schema.later_message(position, data).or(other_type) {
-            Some(name) => json.map(|json| format!(r#"{{"{name}":{json}}}"#)),
-            None => json,
-        })
+        let Some(schema) = &self.keys[&framed.id] else { return Ok(plain()) };
+        let Some(own) = schema.json(framed.position, framed.data) else { return Ok(plain()) };
+        let others = if versions.len() > 1 {
+            schema.in_other_versions(framed, versions)
+        } else {
+            Vec::new()
+        };
+        Ok(KeyJson { own: Some(own), others })
+    }
+
+    /// `None` without a subject for the keys.
+    async fn load_key_versions(&self) -> Result<Option<Vec<KeySchema>>> {
+        if self.latest(Side::Key).await?.is_none() {
+            return Ok(None);
+        }
+        let mut all = Vec::new();
+        for id in ids_of(self.registry, self.topic, Side::Key)
+            .await
+            .map_err(|error| unavailable(&error))?
+        {
+            all.extend(self.key_schema(SchemaId::Number(id)).await?);
+        }
+        Ok(Some(all))
     }
 
     async fn key_schema(&self, id: SchemaId) -> Result<Option<KeySchema>> {
@@ -219,18 +267,24 @@ impl<'a> Lookup<'a> {
         {
             return Ok(Err(why));
         }
-        let (number, doubt) = match id {
-            SchemaId::Number(number) => (Some(number.into()), self.doubt(number, &schema).await?),
+        let number = match id {
+            SchemaId::Number(number) => match self.foreign(number, &schema).await? {
+                Some(why) => return Ok(Err(why)),
+                None => Some(number.into()),
+            },
             SchemaId::Guid(_) => {
-                (self.get(&format!("/schemas/guids/{id}/ids")).await?[0]["id"].as_i64(), None)
+                self.get(&format!("/schemas/guids/{id}/ids")).await?[0]["id"].as_i64()
             }
         };
-        Ok(Ok(Found { id, name: format!("schema {id}"), number, schema, doubt }))
+        Ok(Ok(Found { id, name: format!("schema {id}"), number, schema }))
     }
 
-    /// Each registry gives out the same numbers. A copy of a topic rightly has those of another subject, so the
-    /// table goes on.
-    async fn doubt(&self, id: i32, schema: &Schema) -> Result<Option<String>> {
+    /// Why the producer may have meant another schema. Each registry gives out the same numbers, and binary data also
+    /// decodes with a wrong schema. JSON names its own fields.
+    async fn foreign(&self, id: i32, schema: &Schema) -> Result<Option<String>> {
+        if schema.format() == Format::Json {
+            return Ok(None);
+        }
         let own = format!("{}-value", self.topic);
         let path =
             format!("/schemas/ids/{id}/subjects?deleted=true&subject={}", percent::encode(&own));

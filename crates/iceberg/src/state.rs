@@ -57,8 +57,6 @@ pub struct BadRows {
     pub count: u64,
     /// That of the last one.
     pub reason: String,
-    /// Why the columns of the latest rows may be wrong, although their values decode.
-    pub doubt: Option<String>,
     /// How many follow the last good row. `None` until there is a good one.
     run: Option<u64>,
 }

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use crate::Result;
 use crate::convert::Converter;
 use crate::files::Row;
+use crate::latest::names;
 use crate::reading::{self, Logs, Reading};
 use crate::state::Positions;
 
@@ -57,7 +58,8 @@ impl Unread {
 
     /// Whether another partition than that of the row may have its key.
     pub(crate) fn may_have(&self, row: Row<'_>) -> bool {
-        let known = hashes(row.key, row.key_json)
+        let known = names(row.key, row.key_json, &[])
+            .map(hash)
             .flat_map(|hash| self.keys.range((hash, 0)..=(hash, i32::MAX)).map(|it| &it.1));
         self.unknown.iter().chain(known).any(|it| Some(*it) != row.place.map(|place| place.0))
     }
@@ -66,8 +68,12 @@ impl Unread {
         while let Some(records) = reading.next().await? {
             for record in &records {
                 let json = converter.key_json(record).await?;
-                let hashes = hashes(record.key.as_deref(), json.as_deref().map(str::as_bytes));
-                self.keys.extend(hashes.map(|hash| (hash, record.partition.partition)));
+                let all = names(
+                    record.key.as_deref(),
+                    json.own.as_deref().map(str::as_bytes),
+                    &json.others,
+                );
+                self.keys.extend(all.map(|name| (hash(name), record.partition.partition)));
             }
             reading.on_read(&mut Positions::new())?;
         }
@@ -75,7 +81,6 @@ impl Unread {
     }
 }
 
-fn hashes(key: Option<&[u8]>, json: Option<&[u8]>) -> impl Iterator<Item = u64> {
-    let hash = |it: &[u8]| BuildHasherDefault::<DefaultHasher>::new().hash_one(it);
-    key.map(hash).into_iter().chain(json.map(hash))
+fn hash(name: &[u8]) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(name)
 }

@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use kalda_client::ConsumedRecord;
 use kalda_filter::java::{self, reads_as_text};
+use kalda_filter::named::{Named, decode, encode, in_versions};
 use kalda_json::Value;
-use kalda_schemas::{Format, Framed, LIKELY_IDS, Schema, SchemaId, Side, Style};
+use kalda_schemas::{Format, Framed, LIKELY_IDS, Schema, SchemaId, Side};
 
 use crate::schema_ids::{ids_of, likely_id};
 use crate::schemas::{SchemaError, Schemas};
@@ -32,9 +33,7 @@ pub enum Key<'a> {
 pub struct Meaning {
     topic: String,
     given: Vec<u8>,
-    is_text: bool,
-    /// The JSON that it may stand for. `42` is a number or a string.
-    values: Vec<Value>,
+    key: Named,
     /// The schemas of the topic's keys.
     versions: BTreeMap<i32, Arc<Schema>>,
     spellings: BTreeMap<Vec<u8>, Chance>,
@@ -115,8 +114,7 @@ impl Meaning {
         let mut meaning = Self {
             topic: topic.to_owned(),
             given: key.bytes().to_vec(),
-            is_text: matches!(key, Key::Text(_)),
-            values: Vec::new(),
+            key: Named::default(),
             versions,
             spellings: [(key.bytes().to_vec(), Chance::Certain)].into(),
             forms: BTreeSet::new(),
@@ -127,7 +125,9 @@ impl Meaning {
         };
         match key {
             Key::Text(text) => meaning.add_text(text),
-            Key::Bytes(bytes) => meaning.values.extend(meaning.decode_with_version(bytes)),
+            Key::Bytes(bytes) => {
+                meaning.key = Named::of_decoded(meaning.decode_with_version(bytes))
+            }
         }
         meaning.add_encodings();
         meaning
@@ -140,14 +140,14 @@ impl Meaning {
     /// Whether the topic can have the key in other bytes than the given ones.
     #[must_use]
     pub fn has_spellings(&self) -> bool {
-        self.is_text || likely_id(&self.given).is_some() || !self.values.is_empty()
+        likely_id(&self.given).is_some() || !self.key.values().is_empty()
     }
 
     /// Whether only records can show all spellings, whatever other keys the topic has.
     #[must_use]
     pub fn needs_records(&self) -> bool {
         likely_id(&self.given).is_some()
-            || !self.values.is_empty() && !self.versions.is_empty()
+            || !self.key.values().is_empty() && !self.versions.is_empty()
             || self.needs_all_keys()
     }
 
@@ -155,11 +155,8 @@ impl Meaning {
     /// with several parts has endless spellings.
     pub(crate) fn needs_all_keys(&self) -> bool {
         let is_ambiguous = |chance: &Chance| matches!(chance, Chance::Ambiguous(Form::Number(_)));
-        self.is_text && self.is_structured() || self.spellings.values().any(is_ambiguous)
-    }
-
-    fn is_structured(&self) -> bool {
-        self.values.iter().any(|it| it.is_object() || it.is_array())
+        self.key.text().is_some() && self.key.is_structured()
+            || self.spellings.values().any(is_ambiguous)
     }
 
     /// Learns in which form a record of the topic has its key.
@@ -220,8 +217,7 @@ impl Meaning {
                 }
                 compared == Ok(true)
             }
-            None if self.spellings.get(key) == Some(&Chance::Rare) => true,
-            None => self.is_text && self.is_structured() && self.is_plain_json(key),
+            None => self.key.is_plain(key),
         };
         if is_same {
             self.spellings.insert(key.to_vec(), Chance::Certain);
@@ -276,9 +272,8 @@ impl Meaning {
     }
 
     fn add_text(&mut self, text: &str) {
-        self.values.extend(kalda_json::parse(text).ok());
-        if !self.values.iter().any(Value::is_string) {
-            self.values.push(text.into());
+        self.key = Named::of_text(text);
+        if self.key.values().contains(&text.into()) {
             self.add(Value::from(text).to_string().into(), Chance::With(Form::Quoted));
         }
         java::rare_numbers(text).into_iter().for_each(|bytes| self.add(bytes, Chance::Rare));
@@ -294,19 +289,16 @@ impl Meaning {
 
     fn add_encodings(&mut self) {
         let (mut all, mut misfit) = (Vec::new(), None);
-        for value in &self.values {
-            let shorter =
-                Vec::from_iter(self.versions.values().filter_map(|it| without_defaults(it, value)));
-            for (id, schema) in &self.versions {
+        let versions = Vec::from_iter(self.versions.values().map(|schema| &**schema));
+        for value in self.key.values() {
+            for ((id, schema), data) in self.versions.iter().zip(in_versions(value, &versions)) {
                 let names = schema.record_names();
                 let others = names.iter().filter_map(|name| schema.position(name).ok());
                 for position in others.filter(|it| *it != [0]) {
                     let data = encode(schema, &position, value).ok();
                     all.extend(data.map(|it| ([Framed::begin(*id), it].concat(), Chance::Rare)));
                 }
-                // An older version lacks the fields that a later one has added with a default.
-                let older = || shorter.iter().find_map(|it| encode(schema, &[0], it).ok());
-                match encode(schema, &[0], value).or_else(|why| older().ok_or(why)) {
+                match data {
                     Ok(data) => all.extend(both_forms(*id, schema.format(), &data)),
                     Err(why) => _ = misfit.get_or_insert(why),
                 }
@@ -328,24 +320,13 @@ impl Meaning {
             || self.forms.contains(&Form::Framed(id))
     }
 
-    /// Keys are the same if a schema writes them alike, which fills in defaults.
     fn compare(&self, framed: Framed<'_>) -> Result<bool, String> {
         let own = self.named[&framed.id].as_ref().map_err(ToString::to_string)?;
         let found = decode(own, framed)?;
-        if self.values.is_empty() {
+        if self.key.values().is_empty() {
             return Err("the given key has no known schema".to_owned());
         }
-        let is_alike = |value: &Value, schema: &Schema| {
-            encode(schema, &[0], value).is_ok_and(|it| encode(schema, &[0], &found) == Ok(it))
-        };
-        let mut schemas = self.versions.values().chain([own]);
-        Ok(self.values.contains(&found)
-            || schemas.any(|schema| self.values.iter().any(|value| is_alike(value, schema))))
-    }
-
-    fn is_plain_json(&self, key: &[u8]) -> bool {
-        let json = str::from_utf8(key).ok().and_then(|it| kalda_json::parse(it).ok());
-        json.is_some_and(|it| !it.is_string() && self.values.contains(&it))
+        Ok(self.key.is_decoded(&found, self.versions.values().chain([own]).map(|schema| &**schema)))
     }
 }
 
@@ -367,28 +348,6 @@ fn both_forms(id: i32, format: Format, data: &[u8]) -> [(Vec<u8>, Chance); 2] {
     let bare = &data[usize::from(format == Format::Protobuf)..];
     let chance = if reads_as_text(bare) { Chance::Ambiguous } else { Chance::With };
     [([&Framed::begin(id), data].concat(), Chance::Usual), (bare.to_vec(), chance(Form::Bare))]
-}
-
-fn encode(schema: &Schema, position: &[usize], value: &Value) -> Result<Vec<u8>, String> {
-    let mut data = Vec::new();
-    schema.encode_at(position, &value.to_string(), Style::Readable, &mut data).map(|()| data)
-}
-
-fn decode(schema: &Schema, Framed { position, data, .. }: Framed<'_>) -> Result<Value, String> {
-    let json = schema.decode(position, data, Style::Readable)?;
-    kalda_json::parse(&json).map_err(|error| error.to_string())
-}
-
-/// An object without the fields that the schema would write alike if they were left out.
-fn without_defaults(schema: &Schema, value: &Value) -> Option<Value> {
-    let (fields, whole) = (value.as_object()?, encode(schema, &[0], value).ok()?);
-    let mut needed = fields.clone();
-    needed.retain(|name, _| {
-        let mut others = fields.clone();
-        others.shift_remove(name);
-        encode(schema, &[0], &others.into()).as_ref() != Ok(&whole)
-    });
-    Some(needed.into())
 }
 
 #[cfg(test)]

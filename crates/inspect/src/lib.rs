@@ -22,5 +22,5 @@ pub mod transactions;
 pub mod usage;
 pub mod users;
 
-pub use kalda_filter::java;
+pub use kalda_filter::{java, named};
 pub use search::{LeaderSearch, RecordFilter};

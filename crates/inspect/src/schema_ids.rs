@@ -48,7 +48,10 @@ struct Conflict {
 }
 
 /// The ids of all versions of a topic's subject, in all contexts, with the deleted ones.
-pub(crate) async fn ids_of(
+///
+/// # Errors
+/// The registry does not respond, or hides the subject.
+pub async fn ids_of(
     schemas: &Schemas,
     topic: &str,
     side: Side,

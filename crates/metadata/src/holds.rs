@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kalda_extensions::state::hold::{
-    DURATION_MS_MAX, Hold, PARTITIONS_MAX, StoredHold, table_writer,
+    DURATION_MS_MAX, ERASURES, Hold, PARTITIONS_MAX, RELEASED, StoredHold, table_writer,
 };
 use kalda_extensions::tables::{MODE, Mode};
 use kalda_model::{BrokerId, WallMs};
@@ -19,6 +19,17 @@ impl Image {
         let notes = self.configs.of(&ConfigResource::broker(BrokerId::NONE));
         let notes = notes.into_iter().flat_map(|notes| notes.iter());
         notes.filter_map(|(name, text)| StoredHold::parse(name, text))
+    }
+
+    /// Whether the cluster still needs this note. A mirror keeps its copies after its hold has expired, so
+    /// erasures must know it until an operator releases it.
+    #[must_use]
+    pub fn keeps(&self, stored: &StoredHold, now_ms: WallMs) -> bool {
+        let exists = |id: &str| id.parse().is_ok_and(|id| self.topics.by_id(id).is_some());
+        now_ms.0 < stored.until_ms()
+            || stored.hold.offsets.iter().any(|(id, offsets)| {
+                offsets.get(&ERASURES).is_some_and(|sequence| *sequence != RELEASED) && exists(id)
+            })
     }
 
     /// The holds that compaction obeys. A table holds all records of a partition until its writer has stated an offset.

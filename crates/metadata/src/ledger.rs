@@ -47,12 +47,13 @@ impl Image {
     #[must_use]
     pub fn erasure_followers(&self, now_ms: WallMs) -> Vec<Follower> {
         let mut all = Vec::new();
-        for stored in self.holds().filter(|stored| now_ms.0 < stored.until_ms()) {
+        for stored in self.holds().filter(|stored| self.keeps(stored, now_ms)) {
+            let is_silent = stored.until_ms() <= now_ms.0;
             for (topic_id, offsets) in stored.hold.offsets {
                 all.extend(offsets.get(&ERASURES).map(|&sequence| Follower {
                     copier: stored.hold.copier.clone(),
                     topic_id,
-                    sequence: (sequence != RELEASED).then_some(sequence),
+                    sequence: (sequence != RELEASED && !is_silent).then_some(sequence),
                 }));
             }
         }

@@ -33,6 +33,8 @@ pub const KALDA_VIEW_SCHEMAS: &str = "kalda.view.schemas";
 pub const KALDA_CHANGES: &str = "kalda.changes";
 /// A feature of a broker or a controller that enforces `deletion.protection`.
 pub const KALDA_PROTECTION: &str = "kalda.protection";
+/// A feature of a broker that keeps the logs of deleted topics.
+pub const KALDA_UNDELETE: &str = "kalda.undelete";
 /// A feature of a controller that enforces the rules for topics.
 /// Level 2 also enforces the rules for suffixes.
 pub const KALDA_TOPIC_RULES: &str = "kalda.topic.rules";

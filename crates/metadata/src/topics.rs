@@ -149,7 +149,7 @@ fn numbers(ids: &[BrokerId]) -> Vec<i32> {
 pub struct TopicImage {
     /// The name.
     pub name: Arc<str>,
-    /// The id. It is never reused.
+    /// The id. Only an undeletion or a recovery uses it again.
     pub id: TopicId,
     /// The partitions, by index.
     pub partitions: BTreeMap<i32, Arc<PartitionRegistration>>,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use kalda_client::admin::{Acl, Operation, PatternKind, Permission, ResourceKind};
 use kalda_client::{Admin, ErrorCode};
+use kalda_extensions::calls::copies;
 
 use crate::error::refuse;
 use crate::query::{self, Facts, Query};
@@ -27,14 +28,55 @@ pub struct Denials(Vec<Acl>);
 /// # Errors
 /// The cluster fails.
 pub async fn visible_acls(admin: &Admin) -> Result<Option<Vec<Acl>>> {
-    // A refused request would be a line in the audit log.
-    if !admin.allowed_operations(ResourceKind::Cluster, "").await?.contains(&Operation::Describe) {
+    if hides_acls(admin).await? {
         return Ok(None);
     }
     match cluster_state::acls(admin).await {
         Err(error) if !error.is_retriable() => Ok(None),
         acls => acls,
     }
+}
+
+/// A refused request would be a line in the audit log.
+async fn hides_acls(admin: &Admin) -> Result<bool> {
+    Ok(!admin.allowed_operations(ResourceKind::Cluster, "").await?.contains(&Operation::Describe))
+}
+
+/// The ACLs of the cluster from which a topic is copied. `copy` is `None` for a copy in another cluster.
+///
+/// # Errors
+/// The cluster fails, or it hides a denial that the copy would lack.
+pub async fn of_source(admin: &Admin, original: &str, copy: Option<&str>) -> Result<Vec<Acl>> {
+    if !hides_acls(admin).await? {
+        return Ok(visible_acls(admin).await?.unwrap_or_default());
+    }
+    let query =
+        copies::Query::LosesDenial { original: original.to_owned(), copy: copy.map(str::to_owned) };
+    match query::call_any(admin, &query.text()).await {
+        Ok(Some(true)) => refuse(format!(
+            "nothing was copied, because ACLs protect {original}, and this user lacks Describe on the cluster to give them to the copy"
+        )),
+        // The user of an import or a restore need not be allowed to read the original.
+        Err(error) if error.is_retriable() => Err(error),
+        _ => Ok(Vec::new()),
+    }
+}
+
+/// The principals whom the ACLs let read the copy, and not the original.
+#[must_use]
+pub fn new_readers<'a>(acls: &'a [Acl], names: Names<'a>) -> BTreeSet<String> {
+    let readers = |topic| {
+        let reads = |acl: &&Acl| {
+            acl.permission == Permission::Allow
+                && matches!(acl.operation, Operation::Read | Operation::All)
+        };
+        BTreeSet::from_iter(
+            of_topic(acls, topic).filter(reads).map(|acl| acl.principal.to_string()),
+        )
+    };
+    let (old, mut new) = (readers(names.original), readers(names.copy));
+    new.retain(|principal| !old.contains(principal) && !old.contains("User:*"));
+    new
 }
 
 impl Denials {
@@ -46,7 +88,11 @@ impl Denials {
         if names.iter().all(|names| of_topic(source, names.original).next().is_none()) {
             return Ok(Self::default());
         }
-        let Some(here) = visible_acls(target).await? else { return Ok(Self::default()) };
+        let here = match visible_acls(target).await? {
+            Some(here) => here,
+            None if hides_acls(target).await? => Vec::new(),
+            None => return Ok(Self::default()),
+        };
         let facts = query::ask_any::<Facts>(target, Query::Facts).await?;
         let is_open = facts.is_some_and(|facts| facts.is_open_by_default);
         Ok(Self(names.iter().flat_map(|names| lacking(source, &here, *names, is_open)).collect()))

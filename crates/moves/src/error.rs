@@ -37,7 +37,9 @@ impl Error {
         }
     }
 
-    pub(crate) fn has_code(&self, code: kalda_client::ErrorCode) -> bool {
+    /// Whether a broker has responded with this code.
+    #[must_use]
+    pub fn has_code(&self, code: kalda_client::ErrorCode) -> bool {
         matches!(self, Self::Cluster(error) if error.code() == Some(code))
     }
 

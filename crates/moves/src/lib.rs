@@ -9,6 +9,7 @@ mod batches;
 mod cluster_state;
 mod convert;
 mod coordinators;
+pub mod deleted;
 pub mod denials;
 pub mod dialects;
 pub mod empty;

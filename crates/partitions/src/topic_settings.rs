@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kalda_extensions::settings::STORED_NAME;
 use kalda_extensions::state::mirror;
 use kalda_extensions::state::store::RESTORING;
 use kalda_metadata::Image;
@@ -39,6 +40,8 @@ pub struct TopicSettings {
     pub writer: Writer,
     /// `shrink.offsets`.
     pub shrunk: Option<Arc<Shrunk>>,
+    /// `store.name`.
+    pub stored_name: Option<Arc<str>>,
 }
 
 /// Who may append to the partitions of a topic.
@@ -135,6 +138,10 @@ impl TopicSettings {
             deletes_tier: log.tiering.is_none() && view.flag("remote.log.delete.on.disable"),
             is_diskless: view.flag("diskless.enable") && !NEVER_TIERED.contains(&topic),
             writer: view.writer(),
+            stored_name: view
+                .overrides
+                .and_then(|own| own.get(STORED_NAME))
+                .map(|name| name.as_str().into()),
             shrunk: image.topics.by_name(topic).and_then(|it| it.shrunk.clone()),
             log: Arc::new(log),
             replication: Settings {

@@ -34,6 +34,12 @@ pub trait Message: Sized {
         None
     }
 
+    /// A response that refuses the whole request. `None` if this version has errors only for single entries.
+    #[must_use]
+    fn refusal(_version: i16, _code: i16, _why: &str) -> Option<Self> {
+        None
+    }
+
     /// Calls `seen` with every error code in a response, also with those for no error.
     fn error_codes(&self, _seen: &mut dyn FnMut(i16)) {}
 }

@@ -88,6 +88,7 @@ scripts! {
     a_backup_stays_when_a_later_topic_of_the_name_is_shrunk
     a_broker_with_old_metadata_compacts_no_newer_record
     a_change_of_the_voters_needs_a_live_majority
+    a_deleted_topic_comes_back_whole
     a_deletion_waits_for_a_stopped_replica_that_can_be_elected
     a_disk_from_before_a_conversion_is_copied_again
     a_follower_learns_the_high_watermark_again_in_a_new_epoch

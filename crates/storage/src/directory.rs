@@ -450,6 +450,14 @@ impl LogDirectory {
     }
 }
 
+/// The partition and the unique part in the name of a deleted directory. A long name of a topic is cut.
+#[must_use]
+pub fn parse_deleted(path: &Path) -> Option<(TopicPartition, Uuid)> {
+    let (name, unique) =
+        path.file_name()?.to_str()?.strip_suffix(DELETE_SUFFIX)?.rsplit_once('.')?;
+    Some((TopicPartition::from_directory_name(name)?, Uuid(u128::from_str_radix(unique, 16).ok()?)))
+}
+
 /// The result of a removal. A file that does not exist is removed.
 fn unless_gone(removed: std::io::Result<()>) -> std::io::Result<()> {
     match removed {

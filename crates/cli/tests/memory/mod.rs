@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kalda_protocol::ErrorCode;
+use kalda_protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use kalda_protocol::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use kalda_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use kalda_records::{BatchBuilder, BatchOptions, Compression, HEADERS_MAX, NewHeader};
@@ -105,6 +106,15 @@ fn what_the_node_could_not_work_on_is_refused_with_its_limit() {
         |count| MetadataRequest { topics: Some(vec![topic.clone(); count]), ..Default::default() };
     assert_eq!(client.call(12, &repeated(100_000)).topics.len(), 1);
     assert!(client.try_call(12, &repeated(200_000)).is_err());
+    assert_eq!(
+        node.client().call(13, &repeated(200_000)).error_code,
+        ErrorCode::PolicyViolation.code()
+    );
+    let names = Some(vec!["t".to_owned(); 200_000]);
+    let joining =
+        ConsumerGroupHeartbeatRequest { subscribed_topic_names: names, ..Default::default() };
+    let why = node.client().call(1, &joining).error_message.unwrap();
+    assert!(why.contains("an eighth of memory.max.bytes"), "{why}");
     node.check("the refused requests");
     assert!(node.broker.stop().output.contains("an eighth of memory.max.bytes"));
 }

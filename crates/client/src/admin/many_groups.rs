@@ -71,9 +71,14 @@ impl Admin {
         for batch in groups.chunks(BATCH) {
             let found = timeout(self.timeout, coordinators(self, batch)).await;
             for (broker, groups) in found.ok().flatten().unwrap_or_default() {
-                let fetched = timeout(self.timeout, fetch(self, broker, groups)).await;
-                let fetched = fetched.ok().and_then(Result::ok).unwrap_or_default();
-                all.extend(fetched.into_iter().filter_map(offsets).map(|(id, it)| (id, Ok(it))));
+                let Ok(fetched) = timeout(self.timeout, fetch(self, broker, groups.clone())).await
+                else {
+                    let late = super::timed_out("listConsumerGroupOffsets", None);
+                    all.extend(groups.into_iter().map(|id| (id, Err(late.clone()))));
+                    continue;
+                };
+                let fetched = fetched.unwrap_or_default().into_iter().filter_map(offsets);
+                all.extend(fetched.map(|(id, it)| (id, Ok(it))));
             }
         }
         // That call retries, and knows the requests of older brokers.

@@ -52,7 +52,7 @@ pub(super) async fn preview(call: &Call<'_>, group: &str) -> Result<Value, Failu
 }
 
 /// `POST /api/groups/{group}/offsets`: commits these offsets, unless the group has moved since the preview. The
-/// coordinator refuses it while the group has members.
+/// members of a consumer group rejoin.
 pub(super) async fn commit(call: &Call<'_>, group: &str) -> Result<Value, Failure> {
     call.check_changes()?;
     let wanted: Vec<NewOffset> = call.input()?;
@@ -70,6 +70,6 @@ pub(super) async fn commit(call: &Call<'_>, group: &str) -> Result<Value, Failur
         (TopicPartition::new(it.topic, it.partition), CommittedOffset::at(it.offset))
     };
     let offsets: CommittedOffsets = wanted.into_iter().map(committed).collect();
-    call.admin().alter_group_offsets(group, &offsets).await?;
+    call.admin().seek_group(group, &offsets).await?;
     Ok(json!({ "changed": offsets.len() }))
 }

@@ -129,7 +129,11 @@ fn is_of_users(resource: &ConfigResource, name: &str) -> bool {
             !matches!(Class::of(name), Class::State | Class::Throttle)
                 && !resource.name.starts_with(kalda_metadata::shrink::STAGING_PREFIX)
         }
-        _ if [notes(), ConfigResource::ledger()].contains(resource) => false,
+        _ if [notes(), ConfigResource::ledger(), ConfigResource::deleted_topics()]
+            .contains(resource) =>
+        {
+            false
+        }
         _ => !OF_MIRROR.iter().any(|start| name.starts_with(start)),
     }
 }

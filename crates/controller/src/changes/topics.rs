@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_extensions::settings::is_topic_state;
 use kalda_extensions::state::change::{Change, Kind, command};
-use kalda_metadata::{ConfigMap, ResourceType};
+use kalda_metadata::{ConfigMap, ResourceType, deleted};
 use kalda_model::TopicId;
 use kalda_protocol::stored::metadata::MetadataRecord;
 
@@ -16,6 +16,7 @@ impl Controller<'_> {
         // The new number of partitions, and the replicas of one of them.
         let mut shapes = BTreeMap::<TopicId, [usize; 2]>::new();
         let mut settings = BTreeMap::<&str, ConfigMap>::new();
+        let (mut kept, mut forgotten) = (BTreeSet::new(), Vec::new());
         for record in records {
             match record {
                 MetadataRecord::Topic(topic) => drop(created.insert(topic.topic_id, &topic.name)),
@@ -33,6 +34,10 @@ impl Controller<'_> {
                     let pair = config.value.clone().map(|value| (config.name.clone(), value));
                     settings.entry(&config.resource_name).or_default().extend(pair);
                 }
+                MetadataRecord::Config(config) => {
+                    let id = deleted::topic_of_head(config);
+                    if config.value.is_some() { kept.extend(id) } else { forgotten.extend(id) }
+                }
                 _ => {}
             }
         }
@@ -49,7 +54,8 @@ impl Controller<'_> {
                 None => {
                     let all = described(shape, &settings.remove(name).unwrap_or_default());
                     let undo = vec![command("topic delete", &[name], [])];
-                    add(name, format!("created the topic {name}: {all}"), undo);
+                    let verb = if self.image.is_kept(id) { "undeleted" } else { "created" };
+                    add(name, format!("{verb} the topic {name}: {all}"), undo);
                 }
                 Some(old) if old < count || created.contains_key(&id) => {
                     let text = format!("changed the partitions of {name}: {old} -> {count}");
@@ -63,7 +69,13 @@ impl Controller<'_> {
             let replicas =
                 topic.partitions.values().next().map_or(0, |one| one.replication_factor());
             let all = described([topic.partitions.len(), replicas], &self.settings_of(&topic.name));
-            add(&topic.name, format!("deleted the topic {}: {all}", topic.name), Vec::new());
+            let undo = command("topic undelete", &[&topic.name], [format!("--id={}", topic.id)]);
+            let undo = Vec::from_iter(kept.contains(&topic.id).then_some(undo));
+            add(&topic.name, format!("deleted the topic {}: {all}", topic.name), undo);
+        }
+        let purged = forgotten.into_iter().filter(|id| self.image.is_kept(*id));
+        for head in purged.filter_map(|id| self.image.deletion(id)) {
+            add(&head.name, format!("purged the deleted topic {}", head.name), Vec::new());
         }
         changes
     }

@@ -60,6 +60,7 @@ pub(crate) fn fetch(
             .of_group(group)
             .into_iter()
             .flatten()
+            .filter(|(topic, _)| !super::is_hidden(topic))
             .filter_map(|(topic, partitions)| {
                 // A coordinator that fails just after a topic was deleted keeps its offsets. They are not those of
                 // a later topic with the name, and backups and mirrors must not copy them.

@@ -5,6 +5,7 @@
 
 mod commit;
 mod delete;
+mod deleted;
 mod expiry;
 mod fetch;
 mod requests;
@@ -21,6 +22,7 @@ use crate::records;
 
 pub(crate) use commit::{commit, txn_commit};
 pub(crate) use delete::delete;
+pub(crate) use deleted::is_hidden;
 pub(crate) use expiry::{Expiry, ExpiryRule, expired};
 pub(crate) use fetch::fetch;
 pub use requests::FetchOffsets;
@@ -157,12 +159,13 @@ impl OffsetStore {
             .collect()
     }
 
-    /// Tombstones for the offsets of all groups for a deleted topic.
-    pub(crate) fn delete_topic(&self, topic: &str) -> Vec<CoordinatorRecord> {
+    /// Tombstones for the offsets of all groups for a deleted topic. Those of its `successor` under that name stay.
+    fn delete_topic(&self, topic: &str, successor: Option<Uuid>) -> Vec<CoordinatorRecord> {
         let mut partitions = std::collections::BTreeSet::new();
         let pending = self.pending.values().flatten();
         for (group, topics) in self.committed.iter().chain(pending) {
             let offsets = topics.get(topic).into_iter().flatten();
+            let offsets = offsets.filter(|(_, committed)| Some(committed.topic_id) != successor);
             partitions.extend(offsets.map(|(partition, _)| (group.as_str(), *partition)));
         }
         partitions

@@ -150,7 +150,7 @@ impl ShardRequest<GroupShard> for FetchOffsets {
                 None => Ok(()),
             },
         };
-        let moved = shard.moved_offsets(&group.group_id, asked.cx.image);
+        let moved = shard.moved_offsets(&group.group_id, asked.cx);
         // Every client repeats the request after this error.
         let must_wait = !moved.is_empty() || super::shrunk::must_wait(&group, asked.cx.image);
         let checked = if must_wait { Err(ErrorCode::CoordinatorLoadInProgress) } else { checked };

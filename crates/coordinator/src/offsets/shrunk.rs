@@ -15,10 +15,10 @@ use crate::records;
 use crate::shard::GroupShard;
 
 impl GroupShard {
-    /// Moves the offsets of all groups.
-    pub fn on_topics_shrunk(&mut self, cx: &Context<'_>) -> Decision {
+    /// Moves the offsets of all groups, after a shrink, an undeletion or a purge.
+    pub fn on_topics_replaced(&mut self, cx: &Context<'_>) -> Decision {
         let groups = self.offsets.committed.keys();
-        let records = groups.flat_map(|group| self.moved_offsets(group, cx.image)).collect();
+        let records = groups.flat_map(|group| self.moved_offsets(group, cx)).collect();
         Decision { records, after: self.last_replayed, ..Decision::default() }
     }
 
@@ -39,8 +39,11 @@ impl GroupShard {
     }
 
     /// The records that move the offsets of a group; none if it has no old ones.
-    pub(super) fn moved_offsets(&self, group: &str, image: &Image) -> Vec<CoordinatorRecord> {
-        let Some(offsets) = self.offsets.of_group(group) else { return Vec::new() };
+    pub(super) fn moved_offsets(&self, group: &str, cx: &Context<'_>) -> Vec<CoordinatorRecord> {
+        let (image, misplaced) = (cx.image, self.offsets.misplaced(cx, group));
+        let Some(offsets) = self.offsets.of_group(group).filter(|_| misplaced.is_empty()) else {
+            return misplaced;
+        };
         let topics = offsets.keys().filter_map(|name| image.topics.by_name(name));
         let shrunk = topics.filter_map(|topic| Some((topic, topic.shrunk.as_deref()?)));
         let moved = shrunk.flat_map(|(topic, shrunk)| moved(group, offsets, topic, shrunk));

@@ -98,10 +98,15 @@ impl Harness {
 
     /// Deletes a topic and informs the coordinator.
     pub(super) fn delete_topic(&mut self, name: &str) -> Decision {
+        let id = self
+            .topics
+            .iter()
+            .find(|(_, known, _)| known == name)
+            .map_or(Uuid::ZERO, |(id, ..)| Uuid::from_bytes([*id; 16]));
         let topics = self.topics.iter().filter(|(_, known, _)| known != name).cloned().collect();
         self.set_topics(topics);
-        let names = [name.to_owned()];
-        let decision = self.event(|shard, _| shard.on_topic_deleted(&names));
+        let decision =
+            self.event(|shard, cx| shard.on_topics_deleted(cx, &[(name.to_owned(), id)], &[id]));
         self.append(&decision, None);
         decision
     }

@@ -22,6 +22,13 @@ pub enum Query {
     Erasures(i64),
     /// Returns a [`Follower`](crate::state::ledger::Follower) for each topic in the holds of the copier with this name.
     Followed(String),
+    /// Returns whether an ACL hides a topic from somebody, and would not hide its copy.
+    LosesDenial {
+        /// The topic.
+        original: String,
+        /// `None` for a copy in another cluster.
+        copy: Option<String>,
+    },
 }
 
 impl Query {

@@ -50,6 +50,8 @@ pub enum Call<'a> {
     Table(&'a str),
     /// Returns the history of changes.
     Changes,
+    /// Returns the deleted topics that can be brought back.
+    Deleted,
     /// Returns the life of the cluster.
     Life,
     /// Returns the size and the use of one topic, or of all.
@@ -127,6 +129,8 @@ impl<'a> Call<'a> {
             Some(Self::Life)
         } else if text == crate::state::change::QUERY {
             Some(Self::Changes)
+        } else if text == crate::state::deleted::QUERY {
+            Some(Self::Deleted)
         } else if text == crate::builds::QUERY {
             Some(Self::Builds)
         } else if text == CONTROLLERS_QUERY {
@@ -149,6 +153,7 @@ impl<'a> Call<'a> {
             Self::Losses(losses::Query::List) => "ListLosses",
             Self::Losses(losses::Query::Accept(_)) => "AcceptLosses",
             Self::Changes => "ListChanges",
+            Self::Deleted => "ListDeletedTopics",
             Self::Life => "DescribeLife",
             Self::Controllers => "ListControllers",
             Self::Builds => "ListBuilds",
@@ -185,6 +190,7 @@ impl<'a> Call<'a> {
             // The handler also checks `Read` on each topic.
             Self::Copies(copies::Query::Hold(_)) => Right::DescribeCluster,
             Self::Copies(copies::Query::Compacted(topic)) => Right::DescribeTopic(topic),
+            Self::Copies(copies::Query::LosesDenial { original, .. }) => Right::ReadTopic(original),
             Self::Copies(copies::Query::Consumers(_) | copies::Query::Release(_)) => {
                 Right::AlterCluster
             }
@@ -194,7 +200,7 @@ impl<'a> Call<'a> {
             // The handler returns nothing without `Read`.
             Self::Table(topic) => Right::DescribeTopic(topic),
             Self::Usage(Some(topic)) => Right::DescribeTopic(topic),
-            Self::Usage(None) => Right::OfEachItem,
+            Self::Usage(None) | Self::Deleted => Right::OfEachItem,
             Self::Find(_, topic) => Right::ReadTopic(topic),
             Self::Erase(topic, Erase::Place(_) | Erase::Close(_) | Erase::Withdraw(_)) => {
                 Right::Erase(topic)

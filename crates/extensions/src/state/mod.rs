@@ -1,6 +1,7 @@
 //! The state that features keep in settings, with its only parsers and printers.
 
 pub mod change;
+pub mod deleted;
 pub mod erasure;
 pub mod hold;
 pub mod ledger;

@@ -232,7 +232,7 @@ async fn a_row_has_its_schema_its_type_its_key_and_whether_it_is_a_tombstone() {
 }
 
 #[tokio::test]
-async fn values_without_an_id_get_the_subject_and_doubts_outlast_a_restart() {
+async fn values_without_an_id_get_the_subject_and_a_foreign_id_fills_no_column() {
     let scene = Scene::with_schemas().await;
     let row = async |value: &[u8]| scene.row_of(Record::to("t").value(value.to_vec())).await;
     let bad_rows = async || {
@@ -247,17 +247,18 @@ async fn values_without_an_id_get_the_subject_and_doubts_outlast_a_restart() {
         .await;
     assert_eq!(show(&row(br#"{"n":1}"#).await), "n=1");
     let bad = bad_rows().await;
-    assert_eq!((bad.are_all(), bad.count, bad.doubt), (false, 1, None));
+    assert_eq!((bad.are_all(), bad.count), (false, 1));
     let plain =
         scene.encode("t-value", Protobuf, &protobuf("s"), &json!({"s": "x"})).await.split_off(6);
     let foreign = scene
         .encode("people-value", Avro, &avro(json!({"age": "int"})), &json!({"age": 450}))
         .await;
-    for (value, shown) in [(plain, "s=x"), (foreign, "age=450")] {
-        let guessed = row(&value).await;
-        assert_eq!((&*show(&guessed), guessed.contains_key("_kafka_value")), (shown, true));
+    for (value, shown) in [(plain, "s=x"), (foreign, "_kafka_error=schema 3 is not in t-value")] {
+        let row = row(&value).await;
+        assert!(show(&row).starts_with(shown) && row.contains_key("_kafka_value"), "{row:?}");
+        assert!(!row.contains_key("age"));
     }
-    assert!(bad_rows().await.doubt.unwrap().starts_with("schema 3 is not in t-value"));
+    assert_eq!(bad_rows().await.count, 2);
 }
 
 #[tokio::test]

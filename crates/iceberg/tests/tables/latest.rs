@@ -279,6 +279,43 @@ async fn a_key_stays_the_same_while_aliases_rename_its_record() {
 }
 
 #[tokio::test]
+async fn a_key_stays_the_same_when_its_schema_gains_a_field() {
+    let scene = with_any_values().await;
+    let older = record("Key", json!({"id": "int"}));
+    let mut newer = older.clone();
+    newer["fields"]
+        .as_array_mut()
+        .unwrap()
+        .push(json!({"name": "region", "type": "string", "default": "eu"}));
+    let key = async |schema: &serde_json::Value, key| {
+        Record::to("t")
+            .partition(0)
+            .key(scene.encode("t-key", Avro, &schema.to_string(), &key).await)
+    };
+    scene.row_of(key(&older, json!({"id": 1})).await.value("v")).await;
+    for (id, region) in [(2, "eu"), (1, "us")] {
+        scene.row_of(key(&newer, json!({"id": id, "region": region})).await.value("v")).await;
+    }
+    scene.send(key(&newer, json!({"id": 1, "region": "eu"})).await).await;
+    scene.row_of(key(&older, json!({"id": 2})).await.value("v")).await;
+    assert_eq!(offsets(&scene).await, [2, 4]);
+}
+
+#[tokio::test]
+async fn keys_without_a_schema_are_equal_if_a_user_sees_them_alike() {
+    let scene = with_any_values().await;
+    let pairs: [[&[u8]; 2]; 3] = [
+        [br#"{"a":1,"b":2}"#, br#"{"b": 2, "a": 1}"#],
+        [&7_i32.to_be_bytes(), &7_i64.to_be_bytes()],
+        [b"anna", br#""anna""#],
+    ];
+    for key in pairs.concat() {
+        scene.row_of(Record::to("t").partition(0).key(key.to_vec()).value("v")).await;
+    }
+    assert_eq!(offsets(&scene).await, [1, 3, 5]);
+}
+
+#[tokio::test]
 async fn events_of_debezium_mend_and_delete_a_row_that_does_not_fit() {
     let zoned = json!({"type": "string", "connect.name": "io.debezium.time.ZonedTimestamp"});
     let row = record("Value", json!({"at": zoned}));

@@ -40,7 +40,15 @@ pub(super) async fn ask(admin: Admin, node: Node, groups: Vec<GroupListing>) -> 
         admin.describe_groups_at(&node, &active),
         admin.list_offsets_of_groups(&committing)
     );
-    let (mut all, mut running, mut silence) = (Vec::new(), JoinSet::<Coordinated>::new(), None);
+    let is_timeout = |error: &Error| matches!(error, Error::Timeout(_));
+    let mut silence = committed
+        .values()
+        .filter_map(|offsets| offsets.as_ref().err())
+        .find(|error| is_timeout(error))
+        .cloned();
+    // The coordinator of a share group waits for the leaders, which must not delay other requests.
+    let admin = admin.with_own_connections();
+    let (mut all, mut running) = (Vec::new(), JoinSet::<Coordinated>::new());
     for listing in groups {
         let members = is_empty(&listing).then(Vec::new);
         let (assignor, positions) = (String::new(), Vec::new());
@@ -56,8 +64,7 @@ pub(super) async fn ask(admin: Admin, node: Node, groups: Vec<GroupListing>) -> 
             if running.len() >= AT_ONCE
                 && let Some(Ok(done)) = running.join_next().await
             {
-                silence =
-                    silence.or(done.group.gap.clone().filter(|it| matches!(it, Error::Timeout(_))));
+                silence = silence.or(done.group.gap.clone().filter(is_timeout));
                 all.push(done);
             }
             // Each further group would wait as long.

@@ -168,7 +168,13 @@ impl Group {
         }
         let named =
             by_cause.iter().map(|(cause, all)| format!("{}: {cause}", crate::health::some_of(all)));
-        let gap = self.gap.iter().map(|error| failure(self.coordinator, error));
+        let gap = self.gap.iter().map(|error| match error {
+            // It has listed the group, so it may be waiting for another broker.
+            Error::Timeout(_) => {
+                format!("broker {} has not described the group in time", self.coordinator)
+            }
+            error => failure(self.coordinator, error),
+        });
         Some(Vec::from_iter(gap.chain(named)).join("; ")).filter(|why| !why.is_empty())
     }
 
@@ -194,20 +200,20 @@ pub async fn survey(
         let admin = admin.clone();
         listing.spawn(async move { (admin.list_groups_at(node.id).await, node) });
     }
-    let mut listed = listing.join_all().await;
-    listed.sort_by_key(|(_, node)| node.id);
-    let failed = listed.iter().filter_map(|(groups, node)| Some((node.id, groups.as_ref().err()?)));
-    let mut gaps = Vec::from_iter(failed.clone().map(|(id, error)| failure(id, error)));
-    let silent =
-        Vec::from_iter(failed.filter(|(_, error)| error.code().is_none()).map(|(id, _)| id));
-    // The coordinator of a share group waits for the leaders, which must not delay the next steps.
-    let of_groups = if silent.is_empty() { admin.clone() } else { admin.with_own_connections() };
-    let mut asked = JoinSet::new();
-    for (groups, node) in listed {
-        let mut groups = groups.unwrap_or_default();
-        groups.retain(&mut is_wanted);
-        asked.spawn(coordinator::ask(of_groups.clone(), node, groups));
+    let (mut failed, mut asked) = (BTreeMap::new(), JoinSet::new());
+    // A broker that does not respond must not delay the questions to the others.
+    while let Some(listed) = listing.join_next().await {
+        match listed.map_err(|_| Error::Closed)? {
+            (Ok(mut groups), node) => {
+                groups.retain(&mut is_wanted);
+                asked.spawn(coordinator::ask(admin.clone(), node, groups));
+            }
+            (Err(error), node) => drop(failed.insert(node.id, error)),
+        }
     }
+    let mut gaps = Vec::from_iter(failed.iter().map(|(id, error)| failure(*id, error)));
+    let silent = failed.iter().filter(|(_, error)| error.code().is_none());
+    let silent = Vec::from_iter(silent.map(|(id, _)| *id));
     let mut found = Vec::from_iter(asked.join_all().await.into_iter().flatten());
     // A group whose coordinator has just moved may be listed twice.
     found.sort_by(|a, b| {

@@ -409,7 +409,23 @@ fn plan_topics(
         let planned = Planned::new(saved, new, brokers, notes);
         let pieces = histories.iter().flat_map(|it| &it.pieces);
         let oldest_ms = pieces.map(|it| it.first_ms).filter(|ms| *ms >= 0).min();
-        let Some(retention_ms) = planned.retention_ms() else { return Ok(planned) };
+        let size = |history: &History| {
+            history.pieces.iter().map(|piece| piece.plain_len.unwrap_or(piece.len)).sum::<u64>()
+        };
+        let largest =
+            i64::try_from(histories.iter().map(size).max().unwrap_or(0)).unwrap_or(i64::MAX);
+        // Retention removes whole segments, so the source has had up to one more.
+        let segment = planned.limit("segment.bytes").unwrap_or(0);
+        if let Some(limit) =
+            planned.limit("retention.bytes").filter(|limit| largest - segment > *limit)
+            && !options.keeps_retention
+            && !options.settings.contains_key("retention.bytes")
+        {
+            return refuse(format!(
+                "nothing was restored, because retention.bytes={limit} would delete restored records of {name} at once. Add --config retention.bytes=-1 to keep them, or --keep-retention"
+            ));
+        }
+        let Some(retention_ms) = planned.limit("retention.ms") else { return Ok(planned) };
         let is_old = now_ms.saturating_sub(snapshot.times.decided_ms) > retention_ms / 2;
         let age_ms = oldest_ms.map_or(0, |ms| now_ms - ms);
         // The oldest segment of any topic has records of up to twice that age, which the source was about to delete.

@@ -92,10 +92,11 @@ impl Planned {
         !is_on("diskless.enable") && !is_on("remote.storage.enable")
     }
 
-    pub(super) fn retention_ms(&self) -> Option<i64> {
+    /// A setting that limits what the topic keeps.
+    pub(super) fn limit(&self, name: &str) -> Option<i64> {
         let value = |name| self.new.configs.get(name).or(self.effective.get(name));
         value("cleanup.policy").filter(|policy| policy.contains("delete"))?;
-        value("retention.ms")?.parse().ok().filter(|ms| *ms >= 0)
+        value(name)?.parse().ok().filter(|limit| *limit >= 0)
     }
 }
 

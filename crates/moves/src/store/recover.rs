@@ -242,7 +242,11 @@ impl Recovery {
     /// Finds the records, and with them the first leader epoch of each topic.
     async fn inspect(&mut self, admin: &Admin, seen: Seen<'_>) -> Result<()> {
         let wanted = |(topic, id): &(NewTopic, String)| Wanted {
-            name: topic.name.clone(),
+            name: topic
+                .configs
+                .get(kalda_extensions::settings::STORED_NAME)
+                .unwrap_or(&topic.name)
+                .clone(),
             id: id.clone(),
             partitions: topic.partitions.unwrap_or(0),
             is_diskless: is_on(&topic.configs, DISKLESS),

@@ -3,7 +3,7 @@
 
 use kalda_model::Offset;
 use kalda_protocol::ErrorCode;
-use kalda_storage::StorageError;
+use kalda_storage::{Log, StorageError};
 
 use super::{FetchedRecords, HostedPartition, ReadLimits, Reading, Wanted, Who};
 
@@ -16,9 +16,33 @@ pub struct Closed {
     pub high_watermark: Offset,
     /// The log end offset.
     pub end: Offset,
+    /// The first offset of the oldest transaction without a marker.
+    pub open_from: Option<Offset>,
+    /// The size of its segments.
+    pub bytes: u64,
+}
+
+impl Closed {
+    /// The offsets of this log.
+    #[must_use]
+    pub fn of(log: &Log, high_watermark: Offset) -> Self {
+        let (start, end) = (log.log_start_offset(), log.log_end_offset());
+        Self {
+            start,
+            high_watermark,
+            end,
+            open_from: log.first_unstable_offset(end),
+            bytes: log.size_bytes(),
+        }
+    }
 }
 
 impl HostedPartition {
+    /// Whether [`Self::close_for_rename`] would have to wait.
+    pub fn is_flushing(&self) -> bool {
+        self.state.lock().is_flushing
+    }
+
     /// Serves nothing from now on, and closes the log so that its directory can be renamed. Returns
     /// `None` while a flush runs. No further one begins.
     ///
@@ -33,8 +57,7 @@ impl HostedPartition {
         let _at_disk = self.state.at_disk(&state);
         state.log.close_clean()?;
         state.log.on_deleted();
-        let (start, end) = (state.log.log_start_offset(), state.log.log_end_offset());
-        Ok(Some(Closed { start, high_watermark: state.partition.high_watermark(), end }))
+        Ok(Some(Closed::of(&state.log, state.partition.high_watermark())))
     }
 
     /// Serves a fetch outside of the log. A consumer at the end of the old partition gets the empty

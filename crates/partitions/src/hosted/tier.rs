@@ -14,6 +14,11 @@ impl HostedPartition {
         self.settings.read().log.tiering.is_some()
     }
 
+    /// The name of its topic in the keys of the object store.
+    pub fn stored_name(&self) -> String {
+        self.settings.read().stored_name.as_ref().unwrap_or(&self.topic).to_string()
+    }
+
     /// Whether tiering is off, and the topic's segments in the store must go.
     pub fn deletes_tier(&self) -> bool {
         self.settings.read().deletes_tier

@@ -87,6 +87,22 @@ fn emit_errors(schema: &Schema) -> Option<TokenStream> {
     })
 }
 
+fn emit_refusal(schema: &Schema) -> Option<TokenStream> {
+    let field = |name: &str| schema.fields.iter().find(|field| field.ident == name);
+    let Range { first, last } =
+        field("error_code")?.versions.unwrap_or(Range { first: 0, last: i16::MAX });
+    let why =
+        field("error_message").map(|_| quote! { response.error_message = Some(_why.to_owned()); });
+    Some(quote! {
+        fn refusal(version: i16, code: i16, _why: &str) -> ::core::option::Option<Self> {
+            let mut response = Self::default();
+            response.error_code = code;
+            #why
+            (#first..=#last).contains(&version).then_some(response)
+        }
+    })
+}
+
 fn write_field(schema: &Schema, field: &Field) -> TokenStream {
     let ident = &field.ident;
     let mut write = quote! {
@@ -302,6 +318,7 @@ fn emit_message(schema: &Schema, message: &MessageAttribute) -> TokenStream {
             }
         }
     });
+    let refusal = is_response.then(|| emit_refusal(schema));
     let record = message.record_type.map(|record_type| {
         quote! {
             impl ::kalda_protocol::stored::CoordinatorRecord for #name {
@@ -342,6 +359,7 @@ fn emit_message(schema: &Schema, message: &MessageAttribute) -> TokenStream {
                 ::kalda_protocol::wire::size(self, version)
             }
 
+            #refusal
             #throttle
             #errors
         }

@@ -10,6 +10,8 @@
 //! - v5: response adds `error_message`; may return THROTTLING_QUOTA_EXCEEDED (KIP-599).
 //! - v6: request adds `topics` and drops `topic_names`; response adds `topic_id` and allows null
 //!   `name`.
+//!
+//! Kalda adds a tagged field that brings a deleted topic back, or purges it. Apache Kafka skips it.
 
 use kalda_model::Uuid;
 
@@ -25,6 +27,27 @@ pub struct DeleteTopicsRequest {
     #[ignorable]
     pub topic_names: Vec<String>,
     pub timeout_ms: i32,
+    /// At most one. The request then has no topics, and the response has one result.
+    #[tag(10000)]
+    #[versions(6..)]
+    pub kalda_deleted: Vec<DeletedTopicStep>,
+}
+
+/// Ends the time in which a deleted topic is kept.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct DeletedTopicStep {
+    pub topic_id: Uuid,
+    /// The name under which the topic comes back. Without one, it is purged.
+    pub name: Option<String>,
+    pub partitions: Vec<KeptPartition>,
+    pub validate_only: bool,
+}
+
+/// One of [`DeletedTopicStep::partitions`], by index.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct KeptPartition {
+    /// The brokers that have its whole log. Without any, it begins empty.
+    pub brokers: Vec<i32>,
 }
 
 /// One of [`DeleteTopicsRequest::topics`].

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_coordinator::{GroupShard, TransactionEnding};
 use kalda_metadata::{Changes, Image, TopicChange};
-use kalda_model::LeaderEpoch;
+use kalda_model::{LeaderEpoch, TopicId};
 
 use crate::config::settings::{InternalTopic, Settings};
 use crate::coordinators::Coordinators;
@@ -53,18 +53,22 @@ pub(crate) fn serves_streams_groups(node: &Node) -> bool {
 }
 
 impl GroupCoordinator {
-    /// Removes the committed offsets of deleted topics, or moves them if a shrink has replaced the
-    /// topic.
-    pub(crate) fn on_topics_deleted(&self, coordinators: &Arc<Coordinators>, names: &[Arc<str>]) {
+    /// Removes the committed offsets of `deleted` topics. It moves them if a shrink has replaced the topic, or if
+    /// the topic can come back or is back. The topics in `gone` cannot.
+    pub(crate) fn on_topics_deleted(
+        &self,
+        coordinators: &Arc<Coordinators>,
+        mut deleted: Vec<(String, TopicId)>,
+        gone: Vec<TopicId>,
+    ) {
         let image = coordinators.node.image();
         let is_shrunk =
-            |name: &String| image.topics.by_name(name).is_some_and(|topic| topic.shrunk.is_some());
-        let (shrunk, names): (Vec<_>, Vec<_>) =
-            names.iter().map(ToString::to_string).partition(is_shrunk);
-        if !shrunk.is_empty() {
-            self.decide_all(coordinators, GroupShard::on_topics_shrunk);
-        }
-        self.decide_all(coordinators, move |shard, _| shard.on_topic_deleted(&names));
+            |name: &str| image.topics.by_name(name).is_some_and(|topic| topic.shrunk.is_some());
+        deleted.retain(|(name, id)| image.is_kept(*id) || !is_shrunk(name));
+        self.decide_all(coordinators, move |shard, cx| {
+            shard.on_topics_deleted(cx, &deleted, &gone)
+        });
+        self.decide_all(coordinators, GroupShard::on_topics_replaced);
     }
 
     /// Rebalances the groups of topics that were just shrunk, or have grown after a shrink.

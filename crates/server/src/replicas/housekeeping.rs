@@ -317,12 +317,19 @@ fn remove_files(replicas: &Arc<Replicas>) {
     }
     for directory in &replicas.node.directories {
         let may_wait = directory.room().allows(Claim::Delay);
+        if !may_wait {
+            replicas.kept.give_way(directory, 0);
+        }
         let now_ms = if may_wait { replicas.node.clock.monotonic_ms() } else { MonotonicMs::NEVER };
         for path in directory.take_deleted_before(now_ms) {
             replicas.housekeeper.serve_waiting(&replicas.node);
             remove_directory(directory, &path);
         }
     }
+    replicas.kept.remove_doomed(&replicas.node, |directory, path| {
+        replicas.housekeeper.serve_waiting(&replicas.node);
+        remove_directory(directory, path);
+    });
 }
 
 /// Removes the files of a partition's deleted segments that are due.
@@ -356,7 +363,7 @@ fn remove_deleted(replicas: &Arc<Replicas>) {
     let directories = replicas.node.directories.iter();
     for directory in directories.filter(|directory| !directory.storage.is_offline()) {
         let leftover: Vec<PathBuf> = match directory.storage.partitions() {
-            Ok(found) => directory.without_deleted(found.deleted),
+            Ok(found) => replicas.kept.without_own(directory.without_deleted(found.deleted)),
             Err(error) => {
                 directory.fail(&error);
                 continue;

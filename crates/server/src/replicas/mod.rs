@@ -8,6 +8,7 @@ pub(crate) mod directory_move;
 pub(crate) mod handovers;
 mod holds;
 pub(crate) mod housekeeping;
+pub(crate) mod kept;
 pub(crate) mod keys;
 pub(crate) mod load_report;
 pub(crate) mod log_ends;
@@ -39,6 +40,7 @@ use cleaner::Cleaner;
 use directory_move::Moves;
 use handovers::Handovers;
 use housekeeping::Housekeeper;
+use kept::KeptLogs;
 use keys::Keys;
 use losses::Losses;
 use pending::PendingLogs;
@@ -60,6 +62,7 @@ pub(crate) struct Replicas {
     /// Partitions whose logs could not be created or deleted yet.
     pub(crate) pending_logs: PendingLogs,
     pub(crate) unloaded: Unloaded,
+    pub(crate) kept: KeptLogs,
     pub(crate) fetchers: Fetchers,
     pub(crate) handovers: Handovers,
     pub(crate) replication_quotas: ReplicationQuotas,
@@ -88,6 +91,7 @@ impl Replicas {
             open_files: OpenFiles::new(Arc::clone(&node.disk)),
             pending_logs: PendingLogs::default(),
             unloaded: Unloaded::default(),
+            kept: KeptLogs::default(),
             fetchers: Fetchers::new(event_loops(&node.config)),
             handovers: Handovers::default(),
             replication_quotas: ReplicationQuotas::new(&settings.quotas),

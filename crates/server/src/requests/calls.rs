@@ -32,6 +32,12 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Usage(topic) => Box::pin(usage::serve(cx, topic)).await,
         Call::Life => Ok(serde_json::json!(broker.cluster.history.life(&broker.node)).to_string()),
         Call::Changes => Ok(serde_json::json!(changes::history(&broker.node)).to_string()),
+        Call::Deleted => {
+            let is_shown =
+                |topic: &str| broker.cluster.access_control.shows_topic(&cx.caller, topic);
+            Ok(serde_json::json!(broker.replicas.kept.report(&broker.node.image(), is_shown))
+                .to_string())
+        }
         Call::Builds => Ok(serde_json::json!(builds(&broker.node)).to_string()),
         Call::Controllers => Ok(controllers(&broker.node)),
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),

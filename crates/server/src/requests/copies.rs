@@ -11,7 +11,7 @@ use kalda_metadata::ConfigResource;
 use kalda_model::BrokerId;
 use kalda_moves::query::Consumers;
 use kalda_partitions::hosted::{Count, HostedPartition};
-use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
+use kalda_security::{Acl, CLUSTER_NAME, Operation, Permission, ResourceKind};
 use serde_json::json;
 
 use super::dispatch::RequestContext;
@@ -27,6 +27,9 @@ pub(super) async fn serve(cx: &RequestContext, query: Query) -> String {
         Query::Compacted(topic) => json!(compacted(cx, &topic).await),
         Query::Consumers(topic) => json!(consumers(cx, &topic)),
         Query::Erasures(sequence) => json!(erasures(cx, sequence)),
+        Query::LosesDenial { original, copy } => {
+            json!(loses_denial(cx, &original, copy.as_deref()))
+        }
         Query::Followed(copier) => json!(followed(cx, &copier)),
     };
     result.to_string()
@@ -110,4 +113,15 @@ fn consumers(cx: &RequestContext, topic: &str) -> Consumers {
 fn hosted(cx: &RequestContext, topic: &str) -> Vec<Arc<HostedPartition>> {
     let id = cx.broker.node.image().topics.by_name(topic).map(|topic| topic.id);
     id.map(|id| cx.broker.replicas.partitions.of_topic(id)).unwrap_or_default()
+}
+
+fn loses_denial(cx: &RequestContext, original: &str, copy: Option<&str>) -> bool {
+    let hiding = [Operation::Read, Operation::Describe, Operation::All];
+    cx.broker.node.image().acls().filter_map(|record| Acl::from_record(record).ok()).any(|acl| {
+        acl.resource == ResourceKind::Topic
+            && acl.permission == Permission::Deny
+            && hiding.contains(&acl.operation)
+            && acl.matches_name(original)
+            && !copy.is_some_and(|copy| acl.matches_name(copy))
+    })
 }

@@ -88,6 +88,7 @@ pub(crate) struct Api {
     versions: RangeInclusive<i16>,
     scope: Scope,
     handler: Handler,
+    refuse: fn(i16, &DecodeError, BytesMut) -> Option<BytesMut>,
 }
 
 impl Api {
@@ -96,11 +97,17 @@ impl Api {
         R::Response: 'static,
     {
         let (versions, handler) = (stable(R::KEY), Handler::Cold(run::<R>));
-        Self { key: R::KEY, versions, scope: Scope::Clients, handler }
+        Self { key: R::KEY, versions, scope: Scope::Clients, handler, refuse: refuse::<R> }
     }
 
     const fn hot<R: Request>(handler: Handler) -> Self {
-        Self { key: R::KEY, versions: stable(R::KEY), scope: Scope::Clients, handler }
+        Self {
+            key: R::KEY,
+            versions: stable(R::KEY),
+            scope: Scope::Clients,
+            handler,
+            refuse: refuse::<R>,
+        }
     }
 
     /// Serves the API on controller listeners only.
@@ -358,20 +365,40 @@ pub(crate) async fn serve(
     }
     let request = gate::admit(broker, Origin::Connection(peer), &frame.body)?;
     let cx = context(broker, peer, &request);
+    let (out, body) = (begin_response(&request), frame.body.slice(request.body_at..));
+    let response = match &request.api.handler {
+        Handler::Produce => return handlers::produce::serve(cx, request, frame, out).await,
+        Handler::Fetch => handlers::fetch::serve(&request, cx, body, out).await,
+        Handler::ShareFetch => {
+            Box::pin(handlers::share_fetch::serve(&request, cx, body, out)).await
+        }
+        Handler::Cold(run) => run(&request, cx, body, out).await.map(EncodedResponse::from_encoded),
+    };
+    if let Err(Refusal::Undecodable(why @ DecodeError::TooManyEntries { .. })) = &response
+        && let Some(refused) = (request.api.refuse)(request.version, why, begin_response(&request))
+    {
+        tracing::warn!("A request from {} is refused: {why}", peer.remote);
+        request.on_error(ErrorCode::PolicyViolation.code());
+        return Ok(Served::Now(EncodedResponse::from_encoded(refused)));
+    }
+    response.map(Served::Now)
+}
+
+/// The room for the size of a response, and its header.
+fn begin_response(request: &Admitted) -> BytesMut {
     let mut out = BytesMut::with_capacity(256);
     out.extend_from_slice(&[0; 4]);
     request.write_response_header(&mut out);
-    let body = frame.body.slice(request.body_at..);
-    match &request.api.handler {
-        Handler::Produce => handlers::produce::serve(cx, request, frame, out).await,
-        Handler::Fetch => handlers::fetch::serve(&request, cx, body, out).await.map(Served::Now),
-        Handler::ShareFetch => {
-            Box::pin(handlers::share_fetch::serve(&request, cx, body, out)).await.map(Served::Now)
-        }
-        Handler::Cold(run) => {
-            run(&request, cx, body, out).await.map(EncodedResponse::from_encoded).map(Served::Now)
-        }
-    }
+    out
+}
+
+/// `None` if the response has errors only for single entries. Some clients take a missing entry for a success, so
+/// the connection must close then.
+fn refuse<R: Request>(version: i16, why: &DecodeError, mut out: BytesMut) -> Option<BytesMut> {
+    let (code, why) =
+        (ErrorCode::PolicyViolation.code(), format!("The request is refused: {why}."));
+    R::Response::refusal(version, code, &why)?.encode(&mut out, version).ok()?;
+    Some(out)
 }
 
 /// Serves a message of a SASL exchange that began with SaslHandshake v0. It has no header, and a

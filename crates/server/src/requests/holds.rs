@@ -36,7 +36,9 @@ pub(crate) fn jobs(node: &Node, image: &Image) -> Vec<JobStatus> {
 
 /// The notes that replace the holds of a copier. They are not removed, because a table without one holds everything.
 pub(super) fn released(node: &Node, copier: &str) -> Vec<StoredHold> {
-    let mut holds = node.image().holds_at(node.clock.wall_ms());
+    let (image, now_ms) = (node.image(), node.clock.wall_ms());
+    let mut holds = image.holds_at(now_ms);
+    holds.extend(image.holds().filter(|stored| stored.until_ms() <= now_ms.0));
     holds.retain(|stored| stored.hold.copier == copier);
     let offsets = holds.iter_mut().flat_map(|stored| stored.hold.offsets.values_mut());
     offsets.flat_map(BTreeMap::values_mut).for_each(|offset| *offset = RELEASED);

@@ -154,7 +154,6 @@ impl Written {
                 self.wish.source
             );
         }
-        detail.extend(bad.doubt.as_ref().map(|doubt| format!("; {doubt}")));
         (state.max(failed_if(bad.are_all())), detail)
     }
 

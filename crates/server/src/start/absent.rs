@@ -24,7 +24,8 @@ pub(super) fn report(
     let topic_if_absent = |name: &TopicPartition| {
         found.present.binary_search(name).err()?;
         let topic = image.topics.by_name(&name.topic)?;
-        topic.partitions.get(&name.partition)?.replicas.contains(&id).then_some(topic)
+        let is_own = topic.partitions.get(&name.partition)?.replicas.contains(&id);
+        (is_own && !replicas.kept.has((topic.id, name.partition))).then_some(topic)
     };
     let (mut lacking, mut is_in_journal) = (BTreeMap::new(), false);
     for (name, end) in home.recovery_points.iter().filter(|(_, end)| **end > Offset::ZERO) {

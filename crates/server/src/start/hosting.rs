@@ -22,6 +22,7 @@ use crate::node::Node;
 use crate::node::checkpoints;
 use crate::node::opened::{OpenedDirectories, OpenedDirectory};
 use crate::node::start_error::StartError;
+use crate::replicas::kept;
 use crate::requests::broker::Broker;
 use crate::start::metadata_publisher;
 
@@ -132,6 +133,7 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     let storage = &one.directory.storage;
     broker.replicas.losses.load(&*broker.node.disk, storage.path())?;
     super::shrunk::rename_found(&*broker.node.rng, &hosting.image, &one.directory)?;
+    super::deleted::on_start(broker, &hosting.image, one)?;
     let found = storage.partitions()?;
     let has_journaled_absent = absent::report(&broker.replicas, &hosting.image, one, &found);
     let is_synced = one.clean_epoch.is_none() && storage.sync_after_crash(found.present.len())?;
@@ -408,6 +410,11 @@ fn open_log(
     };
     // The checkpoint may still be that of the topic before a shrink.
     let first = Offset(settings.shrunk.as_ref().map_or(0, |it| it.start_of(name.partition)));
+    let path = one.directory.storage.partition_dir(name);
+    // The checkpoint may be from before an undeletion.
+    let kept =
+        node.image().deletion(topic.id).and_then(|_| kept::offsets_in(&one.directory, &path));
+    let first = first.max(Offset(kept.map_or(0, |kept| kept.start)));
     let options = OpenOptions {
         clean_shutdown: one.clean_epoch.is_some(),
         recovery_point: known(&one.recovery_points),
@@ -415,7 +422,6 @@ fn open_log(
         now_ms: node.clock.wall_ms(),
         is_synced,
     };
-    let path = one.directory.storage.partition_dir(name);
     let disk = Arc::clone(files) as Arc<dyn Disk>;
     let copies = match topic.partitions[&name.partition].replicas.len() {
         2.. => Copies::OfAll,
@@ -444,13 +450,19 @@ fn complete_stray(
     one: &OpenedDirectory,
     name: &TopicPartition,
 ) -> Result<(), StorageError> {
-    if one.journaled.is_empty() {
-        return Ok(());
-    }
+    if one.journaled.is_empty() { Ok(()) } else { open_stray(node, one, name).map(drop) }
+}
+
+/// Opens a log that will not be served. `None` if its files cannot be used.
+pub(super) fn open_stray(
+    node: &Node,
+    one: &OpenedDirectory,
+    name: &TopicPartition,
+) -> Result<Option<(Log, RecoveryReport)>, StorageError> {
     let options = OpenOptions {
         clean_shutdown: false,
         recovery_point: one.recovery_points.get(name).copied().unwrap_or(Offset::ZERO),
-        log_start: Offset::ZERO,
+        log_start: one.log_starts.get(name).copied().unwrap_or(Offset::ZERO),
         now_ms: node.clock.wall_ms(),
         is_synced: false,
     };
@@ -465,11 +477,11 @@ fn complete_stray(
         Err(error)
             if error.blame() == Blame::Files || error.shortage() == Some(Shortage::Space) =>
         {
-            one.directory.journal.keep_old_files()
+            one.directory.journal.keep_old_files();
+            Ok(None)
         }
-        opened => drop(opened?),
+        opened => opened.map(Some),
     }
-    Ok(())
 }
 
 /// Renames a directory that must not be used. It is never deleted.

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use kalda_env::Disk;
 use kalda_metadata::{
-    BalanceNote, Changes, Image, PartitionRegistration, ResourceType, TopicChange, TopicImage,
+    BalanceNote, Changes, ConfigResource, Image, PartitionRegistration, ResourceType, TopicChange,
+    TopicImage,
 };
 use kalda_model::{BrokerId, DirectoryId, Offset, TopicPartition};
 use kalda_partitions::DataDirectory;
@@ -145,6 +146,7 @@ async fn host_all(
 /// Applies `changes`, which lead to `image`, to this broker, and then publishes the image.
 async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offset) {
     let before = broker.node.image();
+    start::deleted::await_flushes(broker, image, changes).await;
     if !changes.topics.is_empty() || !changes.configs.is_empty() || changes.brokers_changed {
         let (owner, image, changes) = (Arc::clone(broker), image.clone(), changes.clone());
         broker.node.on_disk("kalda-publish", move || apply_to_logs(&owner, &image, &changes)).await;
@@ -173,14 +175,23 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
     for (id, change) in &changes.topics {
         if let TopicChange::Removed(topic) = change {
             broker.replicas.partitions.remove_topic(*id);
-            deleted.push(Arc::clone(&topic.name));
+            deleted.push((topic.name.to_string(), *id));
         }
+    }
+    let has_notes = changes.configs.contains(&ConfigResource::deleted_topics());
+    let mut gone =
+        Vec::from_iter(deleted.iter().map(|(_, id)| *id).filter(|id| image.is_gone(*id)));
+    for (id, _) in
+        before.kept_topics().take_while(|_| has_notes).filter(|(id, _)| image.is_gone(*id))
+    {
+        broker.replicas.tier.iter().for_each(|tier| tier.on_topic_purged(&before, id));
+        gone.push(id);
     }
     broker.replicas.tier.iter().for_each(|tier| tier.on_published());
     runtime::on_metadata(&broker.coordinators, changes);
-    if !deleted.is_empty() {
-        broker.coordinators.groups.on_topics_deleted(&broker.coordinators, &deleted);
-        broker.coordinators.shares.on_topics_deleted(&broker.coordinators, changes);
+    if has_notes || !deleted.is_empty() {
+        broker.coordinators.groups.on_topics_deleted(&broker.coordinators, deleted, gone.clone());
+        broker.coordinators.shares.on_topics_deleted(&broker.coordinators, gone);
     }
     broker.coordinators.groups.on_topics_changed(&broker.coordinators, &before, changes);
 }
@@ -191,7 +202,7 @@ fn apply_to_logs(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
     // renamed first.
     for change in changes.topics.values() {
         if let TopicChange::Removed(topic) = change {
-            delete_topic(broker, topic);
+            delete_topic(broker, image, topic);
         }
     }
     let mut new_logs = NewLogs::default();
@@ -215,6 +226,9 @@ fn apply_to_logs(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
         partition.is_some_and(|it| it.replicas.contains(&broker.node.id))
     };
     broker.node.directories.iter().for_each(|it| it.journal.retain_unopened(is_replica));
+    if changes.configs.contains(&ConfigResource::deleted_topics()) {
+        broker.replicas.kept.on_notes(image, broker.node.id);
+    }
     apply_settings(broker, image, changes);
     losses::on_elections(&broker.replicas, image, changes);
     log_ends::on_changes(&broker.replicas, image, changes);
@@ -226,7 +240,9 @@ fn apply_settings(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
     if of_brokers.peek().is_some() {
         broker.replicas.replication_quotas.on_settings(&broker.replicas.node, image);
     }
-    let topics: Vec<_> = if of_brokers.any(|it| *it != BalanceNote::resource()) {
+    let topics: Vec<_> = if of_brokers
+        .any(|it| ![BalanceNote::resource(), ConfigResource::deleted_topics()].contains(it))
+    {
         cordoned::on_settings(&broker.cluster, image);
         image.topics.iter().collect()
     } else {
@@ -289,6 +305,7 @@ pub(crate) fn apply_partition(
             return delete_partition(broker, &hosted, ErrorCode::NotLeaderOrFollower);
         }
         None if !is_replica || broker.replicas.unloaded.contains(topic.id, index) => return,
+        None if start::deleted::take_back(broker, image, (topic, index), settings) => return,
         None => {}
     }
     let mut beginning = None;
@@ -518,9 +535,15 @@ pub(crate) fn host(
 }
 
 /// Removes a topic's partitions from service.
-fn delete_topic(broker: &Arc<Broker>, topic: &TopicImage) {
+fn delete_topic(broker: &Arc<Broker>, image: &Image, topic: &TopicImage) {
+    let is_kept = image.is_kept(topic.id);
     for partition in broker.replicas.partitions.of_topic(topic.id) {
-        broker.replicas.tier.iter().for_each(|tier| tier.on_topic_deleted(&partition));
+        if !is_kept {
+            broker.replicas.tier.iter().for_each(|tier| tier.on_topic_deleted(&partition));
+        } else if start::deleted::keep(broker, image, &partition) {
+            broker.replicas.fetchers.on_partitions_changed(&[partition]);
+            continue;
+        }
         delete_partition(broker, &partition, ErrorCode::UnknownTopicOrPartition);
     }
     broker.replicas.unloaded.on_deleted(&broker.node, topic);

@@ -4,6 +4,7 @@ mod absent;
 mod acceptors;
 mod cluster_id;
 mod control;
+mod deleted;
 mod directories;
 #[cfg(test)]
 mod dynamic_tests;

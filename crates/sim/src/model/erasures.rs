@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use kalda_client::Admin;
+use kalda_moves::deleted;
 use kalda_moves::erase::{self, ErasureReport, Order, SetAside, Wanted};
 
 use super::player::{Ended, Player};
@@ -30,6 +31,10 @@ impl Player {
             ..self.insist("an order that cannot be made", prepare).await?
         };
         let erase = async |admin: &Admin| {
+            // The objects of diskless topics are shared, so the erasure would wait for these.
+            for topic in deleted::list(admin).await?.iter().filter(|topic| topic.head.is_diskless) {
+                topic.purge(admin).await?;
+            }
             let mut report = ErasureReport::new(name, erase::place(admin, name, &order).await?);
             while !report.is_complete() {
                 report.ask_all(admin).await?;

@@ -153,6 +153,7 @@ impl Player {
             Verb::Share => self.share(step).await,
             Verb::Follow => Ok(self.follow(step)),
             Verb::Delete => self.delete(step).await,
+            Verb::Undelete => self.undelete(step).await,
             Verb::Grow => self.grow(step).await,
             Verb::Tune | Verb::Compact | Verb::Limit | Verb::Tier | Verb::Diskless => {
                 self.configure(step).await

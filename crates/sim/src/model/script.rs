@@ -104,6 +104,8 @@ pub(super) enum Verb {
     /// Starts a group that stays, with the rack of this node.
     Follow,
     Delete,
+    /// Deletes a topic, and brings it back. In between, 1 to 3 kill that node, and 4 gives the name to another topic.
+    Undelete,
     /// By so many partitions.
     Grow,
     /// Sends the settings of a name again, with the old `AlterConfigs`.
@@ -235,6 +237,7 @@ pub(super) const VERBS: &[Row] = verbs! {
     Share         "share"          ShareGroups  Name     Client            0 0  3;
     Follow        "follow"         LiveReaders  Name     Fate              0 3  2;
     Delete        "delete"         Deletion     Name     Tool              0 0  2;
+    Undelete      "undelete"       Deletion     Topic    Tool              0 4  2;
     Grow          "grow"           Growth       Topic    ToolBesideClients 1 2  2;
     Tune          "tune"           OldSettings  Name     Tool              0 0  2;
     TuneBrokers   "tune-brokers"   OldSettings  Cluster  Tool              0 0  1;

@@ -9,19 +9,20 @@ use kalda_client::admin::{
 };
 use kalda_client::{Admin, ErrorCode, TopicPartition};
 use kalda_moves::Error;
+use kalda_moves::deleted::{self, Remains};
 use kalda_moves::shrink::{GroupPlan, Partitioner, Shrink, ShrinkOptions};
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterableConfig,
 };
 use tokio::time::sleep;
 
-use super::Checked;
 use super::checks::topics;
 use super::commands::unless;
 use super::player::{Ended, Player};
 use super::promises::{Due, FILTERED, LIMIT_BYTES, Settings, Topic, split};
-use super::script::{Step, Verb};
+use super::script::{Step, Trouble, Verb};
 use super::writers::Draft;
+use super::{Checked, broken};
 
 /// The types of resources in `AlterConfigs`.
 const TOPIC: i8 = 2;
@@ -67,6 +68,55 @@ impl Player {
             }
         }
         Ok(Ended::Done(()))
+    }
+
+    pub(super) async fn undelete(&self, step: &Step) -> Checked<Ended> {
+        let name = &*step.name;
+        self.stop_followers(name).await;
+        let describe = async || self.admin().describe_topic(&name.into(), 1).await;
+        let id = self.insist("a topic that cannot be described", describe).await?.id;
+        let mut topic = self.promises.borrow_mut().topic(name).clone();
+        topic.views.clear();
+        topic.groups.retain(|(_, ending), _| ending.is_empty());
+        if let Ended::Refused(why) = self.delete(step).await? {
+            return Ok(Ended::Refused(why));
+        }
+        match step.number {
+            0 => {}
+            4 => {
+                self.create(&Step::new(Verb::Create, name, 2)).await?;
+                self.write(&Step::new(Verb::Write, name, 5)).await?;
+                self.delete(&Step::new(Verb::Delete, name, 0)).await?;
+            }
+            node => drop(self.stop(&Step::new(Verb::Stop, "", node)).await?),
+        }
+        let undelete = async |admin: &Admin| {
+            let found = deleted::list(admin).await?.into_iter().find(|deleted| deleted.id == id);
+            match found {
+                Some(deleted)
+                    if deleted
+                        .partitions
+                        .iter()
+                        .any(|remains| matches!(remains, Remains::Unknown(_))) =>
+                {
+                    Err(kalda_client::Error::Timeout(deleted.lacks().join("; ")).into())
+                }
+                Some(deleted) if !deleted.lacks().is_empty() => {
+                    Err(Error::Refused(deleted.lacks().join("; ")))
+                }
+                Some(deleted) => deleted.undelete(admin, name).await,
+                // An earlier attempt may have succeeded.
+                None => Ok(admin.describe_topic(&name.into(), 1).await.map(drop)?),
+            }
+        };
+        match self.command(step, undelete).await? {
+            // Only a disk that is full, fails or hangs gives up a log.
+            Ended::Refused(why) if !matches!(step.trouble, Some(Trouble::Faults(_))) => {
+                broken("a deleted topic is lost", why)
+            }
+            ended => Ok(ended
+                .then(|()| drop(self.promises.borrow_mut().topics.insert(name.to_owned(), topic)))),
+        }
     }
 
     pub(super) async fn grow(&self, step: &Step) -> Checked<Ended> {

@@ -1,5 +1,5 @@
-import { useState } from "preact/hooks";
 import { path, post, useData } from "../api";
+import { openDialog } from "../dialog";
 import { History } from "../chart";
 import { Action } from "../form";
 import { brief, count, duration, many } from "../format";
@@ -41,7 +41,6 @@ export interface Described extends Lagging {
 
 export function Group({ name }: { name: string }) {
   const { data, error, reload } = useData<Described>(`/api/groups/${encodeURIComponent(name)}`);
-  const [isResetting, setResetting] = useState(false);
   const command = useCommand();
   const isShared = data?.type === "share";
   const mayDelete = useSession().allowsChanges && data?.allowed.includes("DELETE");
@@ -49,7 +48,7 @@ export function Group({ name }: { name: string }) {
     <>
       <Header title={name} up={["Groups", "/groups"]}>
         {!isShared && (
-          <button type="button" disabled={!data} onClick={() => setResetting(true)}>
+          <button type="button" disabled={!data} onClick={() => openDialog((close) => <Reset first={data!} onMoved={reload} onClose={close} />)}>
             Move offsets
           </button>
         )}
@@ -74,15 +73,6 @@ export function Group({ name }: { name: string }) {
           <Positions group={data} />
           <Members group={data} />
           <Command of={command(`group describe ${quoted(name)}`)} />
-          {isResetting && (
-            <Reset
-              group={data}
-              onClose={() => {
-                setResetting(false);
-                reload();
-              }}
-            />
-          )}
         </>
       )}
     </>

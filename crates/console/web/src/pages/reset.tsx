@@ -1,6 +1,6 @@
 // Moves the offsets of a group. The preview shows the change; applying commits exactly what it shows.
 import { useEffect, useState } from "preact/hooks";
-import { path, post } from "../api";
+import { path, post, useData } from "../api";
 import { count, many } from "../format";
 import { useChange } from "../once";
 import { Command, Dialog, Problem, Table, quoted, useCommand, useSession } from "../ui";
@@ -24,7 +24,8 @@ const KINDS: [Kind, string][] = [
   ["offset", "To an offset"],
 ];
 
-export function Reset({ group, onClose }: { group: Described; onClose: () => void }) {
+export function Reset({ first, onMoved, onClose }: { first: Described; onMoved: () => void; onClose: () => void }) {
+  const group = useData<Described>(`/api/groups/${encodeURIComponent(first.id)}`).data ?? first;
   const topics = [...new Set(group.partitions.map((it) => it.topic))];
   const [topic, setTopic] = useState(topics.length === 1 ? topics[0]! : "");
   const [partition, setPartition] = useState("");
@@ -41,6 +42,8 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
     });
   });
   const done = applying.done?.changed;
+  useEffect(() => void (done === undefined || onMoved()), [done]);
+  const isActive = group.state !== "Empty" && group.state !== "Dead";
   const session = useSession();
   const command = useCommand();
   const number = kind === "time" ? fromField(value) : Number(value);
@@ -62,8 +65,8 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
       isCurrent = false;
     };
     // The members commit when they leave.
-  }, [topic, partition, kind, value, turn, group.state]);
-  const isActive = group.state !== "Empty" && group.state !== "Dead";
+  }, [topic, partition, kind, value, turn, done === undefined && isActive]);
+  const mustStop = isActive && group.type !== "consumer";
   const option = {
     earliest: "start",
     latest: "end",
@@ -127,9 +130,9 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
         )}
         <Command of={command(`group seek ${quoted(group.id)}${scope} --to=${option}`)} />
         <div class="buttons">
-          {isActive && <small>Stop the members first: offsets cannot move while the group is active.</small>}
+          {isActive && <small>{mustStop ? "Stop the members first: their state would not fit the new offsets." : "The members will rejoin the group."}</small>}
           {!session.allowsChanges && <small>The console is read-only. The command above does the same.</small>}
-          <button type="button" class="main" disabled={!changes?.length || isActive || !session.allowsChanges || done !== undefined} onClick={applying.submit}>
+          <button type="button" class="main" disabled={!changes?.length || mustStop || !session.allowsChanges || done !== undefined} onClick={applying.submit}>
             Apply
           </button>
         </div>

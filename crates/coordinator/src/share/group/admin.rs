@@ -109,7 +109,14 @@ impl ShardRequest<GroupShard> for ShareGroupTopics {
         let listed = group.map(|group| {
             let topics = group.state.group.topics.iter().map(|(id, topic)| ShareTopic {
                 id: *id,
-                name: topic.name.clone(),
+                // An undeletion can give the topic another name.
+                name: asked
+                    .cx
+                    .image
+                    .topics
+                    .by_id(*id)
+                    .map_or(&*topic.name, |known| &known.name)
+                    .to_owned(),
                 partitions: topic.initialized.union(&topic.initializing).copied().collect(),
             });
             ShareTopics { has_members: !group.state.members.is_empty(), topics: topics.collect() }

@@ -70,10 +70,14 @@ impl ShareGroup {
     }
 
     /// The records that remove deleted topics.
-    pub(crate) fn without_topics(&self, id: &str, names: &[String]) -> Vec<CoordinatorRecord> {
+    pub(crate) fn without_topics(
+        &self,
+        id: &str,
+        gone: &[kalda_model::TopicId],
+    ) -> Vec<CoordinatorRecord> {
         let mut draft = Draft::new(id, &self.state);
         let mut topics = draft.state.group.topics.clone();
-        topics.retain(|_, topic| !names.contains(&topic.name));
+        topics.retain(|topic, _| !gone.contains(topic));
         draft.put_topics(topics);
         draft.into_records()
     }

@@ -92,6 +92,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     broker("delegation.token.secret.key", Password, None, Any, ReadOnly, "Shared secret with which brokers sign delegation tokens. Without it they are disabled."),
     broker("delete.records.purgatory.purge.interval.requests", Int, Some("1"), Any, ReadOnly, "Number of completed DeleteRecords operations after which they are removed from the purgatory."),
     broker("delete.topic.enable", Boolean, Some("true"), Any, ReadOnly, "Whether topics can be deleted."),
+    broker("deleted.topic.retention.ms", Long, Some("86400000"), AtLeast(0), ClusterWide, "How long kalda topic undelete can bring a deleted topic back. With 0, a deletion is final. A setting of Kalda."),
     broker("diskless.append.buffer.max.bytes", Int, Some("4194304"), Between(1, 67_108_864), ReadOnly, "Size of the waiting batches of diskless topics at which a broker uploads them. A setting of Kalda."),
     broker("diskless.append.commit.interval.ms", Int, Some("200"), Between(0, 10_000), ReadOnly, "Longest wait of a batch of a diskless topic for its upload. A setting of Kalda."),
     broker("early.start.listeners", List, None, Any, ReadOnly, "Listeners that are opened before the authorizer is ready. The default is the controller listeners."),

@@ -50,6 +50,8 @@ pub(super) struct Active {
     pub(super) tokens_at: MonotonicMs,
     /// When to look for shrinks whose lease has lapsed.
     pub(super) shrinks_at: MonotonicMs,
+    /// The next look at the notes about deleted topics.
+    pub(super) deletions_at: MonotonicMs,
 }
 
 /// A decision that is not committed yet.
@@ -96,6 +98,7 @@ impl Active {
             noop_at: unset,
             tokens_at: unset,
             shrinks_at: unset,
+            deletions_at: unset,
         }
     }
 

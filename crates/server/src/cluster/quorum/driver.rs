@@ -183,6 +183,7 @@ impl QuorumLoop {
                 .min(active.noop_at)
                 .min(active.tokens_at)
                 .min(active.shrinks_at)
+                .min(active.deletions_at)
         });
         let retry_at = self.retry_at.unwrap_or(MonotonicMs::NEVER);
         // A node that cannot send must not conclude that the leader is silent.

@@ -37,6 +37,7 @@ impl QuorumLoop {
         active.noop_at = self.next_noop(&active);
         active.tokens_at = self.next_tokens();
         active.shrinks_at = self.now_ms() + SHRINKS_INTERVAL_MS;
+        active.deletions_at = active.shrinks_at;
         let is_in_transaction = active.loader.is_in_transaction();
         self.active = Some(active);
         tracing::info!("this node is the active controller (epoch {epoch})");
@@ -110,6 +111,7 @@ impl QuorumLoop {
             let has_settings = records.iter().any(is_setting);
             if has_settings {
                 active.shrinks_at = active.shrinks_at.min(now_ms + SHRINKS_INTERVAL_MS);
+                active.deletions_at = active.deletions_at.min(now_ms + SHRINKS_INTERVAL_MS);
             }
             if let Some(version) = rises_to {
                 self.raise_kraft_version(version);
@@ -263,8 +265,22 @@ impl QuorumLoop {
         if due(self.active.as_ref().map(|active| active.shrinks_at)) {
             self.end_lapsed_shrinks();
         }
+        if due(self.active.as_ref().map(|active| active.deletions_at)) {
+            self.forget_deletions();
+        }
         if due(noop) {
             self.append(vec![MetadataRecord::NoOp(NoOpRecord::default())], None, now_ms);
+        }
+    }
+
+    fn forget_deletions(&mut self) {
+        let (now_ms, wall_ms) = (self.now_ms(), self.cluster.node.clock.wall_ms());
+        self.decide_alone(|controller, _, _| controller.forget_deletions(wall_ms));
+        if let Some(active) = &mut self.active {
+            let next = self.cluster.node.controller_on(active.image()).next_deletion_end();
+            // The wall clock may jump.
+            let pause_ms = next.map(|end_ms| (end_ms - wall_ms).clamp(SHRINKS_INTERVAL_MS, 60_000));
+            active.deletions_at = pause_ms.map_or(MonotonicMs::NEVER, |pause_ms| now_ms + pause_ms);
         }
     }
 

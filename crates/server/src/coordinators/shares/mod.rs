@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use kalda_coordinator::TransactionEnding;
 use kalda_coordinator::share::ShareStateShard;
-use kalda_metadata::{Changes, TopicChange};
 use kalda_model::{LeaderEpoch, TopicId};
 
 use tokio::sync::Notify;
@@ -60,11 +59,12 @@ impl Hosted for ShareStateShard {
 }
 
 impl ShareCoordinator {
-    /// Removes the states of deleted topics.
-    pub(crate) fn on_topics_deleted(&self, coordinators: &Arc<Coordinators>, changes: &Changes) {
-        let deleted = changes.topics.iter();
-        let deleted = deleted.filter(|(_, change)| matches!(change, TopicChange::Removed(_)));
-        let deleted: Vec<TopicId> = deleted.map(|(id, _)| *id).collect();
+    /// Removes the states of topics that cannot come back.
+    pub(crate) fn on_topics_deleted(
+        &self,
+        coordinators: &Arc<Coordinators>,
+        deleted: Vec<TopicId>,
+    ) {
         self.decide_all(coordinators, move |shard, _| shard.on_topics_deleted(&deleted));
     }
 }

@@ -48,7 +48,9 @@ pub(in crate::replicas) fn trim(replicas: &Replicas) {
         let limit = limit.map(|it| it.of(plan.total));
         roll_largest(node, &partitions, limit, room);
         let sizes = partitions.iter().filter_map(|it| it.with_log(|log, _| log.size_bytes()).ok());
-        let excess = limit.map_or(0, |limit| sizes.sum::<u64>().saturating_sub(limit));
+        let size = if limit.is_some() { sizes.sum::<u64>() } else { 0 };
+        let excess = limit.map_or(0, |limit| size.saturating_sub(limit));
+        limit.inspect(|limit| replicas.kept.give_way(directory, limit.saturating_sub(size)));
         // Twice the minimum, so that producers are not refused again at once.
         let lack = match room.allows(Claim::Producer) {
             true => 0,

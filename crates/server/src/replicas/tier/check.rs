@@ -288,8 +288,9 @@ impl<'a> Check<'a> {
             let metadata = tier.try_current_catalog(index).await?;
             let keys: Vec<_> = metadata.catalog.lock().partitions().collect();
             for key in keys {
+                let image = tier.node.image();
                 let Some(name) =
-                    tier.node.image().topics.by_id(key.0).map(|it| it.name.to_string())
+                    image.topics.by_id(key.0).map(|it| image.stored_name(it).to_owned())
                 else {
                     continue;
                 };

@@ -20,9 +20,12 @@ pub(super) type Written = Mutex<BTreeMap<TopicId, (Description, Access)>>;
 pub(super) fn start(tier: &Arc<Tier>) {
     let image = tier.node.image();
     if !tier.is_first(&image) {
+        tier.purged.lock().clear();
         return tier.described.lock().clear();
     }
-    let is_used = !tier.described.lock().is_empty() || !topics_in_store(&image).is_empty();
+    let is_used = !tier.purged.lock().is_empty()
+        || !tier.described.lock().is_empty()
+        || !topics_in_store(&image).is_empty();
     if !is_used || tier.ownership.refusal().is_some() || tier.settings.layout == Layout::Files {
         return;
     }
@@ -62,9 +65,15 @@ pub(super) fn start(tier: &Arc<Tier>) {
             tier.confirm(Aim::Write).await?;
             tier.store.delete_key(&layout.description(id)).await?;
             tier.described.lock().remove(&id);
-            if description.is_diskless() {
+            if description.is_diskless() && !image.is_kept(id) {
                 diskless::index::forget(&tier, id).await?;
             }
+        }
+        let purged = tier.purged.lock().clone();
+        for id in purged {
+            tier.confirm(Aim::Write).await?;
+            diskless::index::forget(&tier, id).await?;
+            tier.purged.lock().remove(&id);
         }
         Ok(())
     });

@@ -87,6 +87,8 @@ pub(crate) struct Tier {
     catalogs: Catalogs,
     failed_reads: trouble::FailedReads,
     described: describe::Written,
+    /// The purged topics whose indexes may still be in the store.
+    purged: parking_lot::Mutex<std::collections::BTreeSet<TopicId>>,
     tasks: calls::Tasks,
     awaited: recover::Awaited,
     absent: absent::Absent,
@@ -160,6 +162,7 @@ impl Tier {
             catalogs: Catalogs::default(),
             failed_reads: trouble::FailedReads::default(),
             described: describe::Written::default(),
+            purged: parking_lot::Mutex::default(),
             tasks: calls::Tasks::default(),
             awaited: recover::Awaited::default(),
             absent: absent::Absent::default(),
@@ -265,9 +268,5 @@ fn key_of(hosted: &HostedPartition) -> PartitionKey {
 }
 
 fn name_of(hosted: &HostedPartition) -> TopicIdPartition {
-    TopicIdPartition {
-        name: hosted.topic.to_string(),
-        id: hosted.topic_id,
-        partition: hosted.index,
-    }
+    TopicIdPartition { name: hosted.stored_name(), id: hosted.topic_id, partition: hosted.index }
 }

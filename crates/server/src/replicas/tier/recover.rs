@@ -109,7 +109,11 @@ pub(super) fn start(tier: &Arc<Tier>) {
         else {
             return false;
         };
-        let name = TopicIdPartition { name: topic.name.to_string(), id: key.0, partition: key.1 };
+        let name = TopicIdPartition {
+            name: image.stored_name(topic).to_owned(),
+            id: key.0,
+            partition: key.1,
+        };
         let is_diskless = is_on(&image, topic, DISKLESS_ENABLE);
         wanted.extend(found.is_none().then_some(Sought { name, is_diskless, below }));
         true

@@ -8,8 +8,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_extensions::settings::Class;
 use kalda_metadata::Image;
-use kalda_model::{CLUSTER_METADATA_TOPIC, Offset, WallMs};
+use kalda_model::{CLUSTER_METADATA_TOPIC, Offset, TopicId, WallMs};
 use kalda_partitions::HostedPartition;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_quorum::{
@@ -130,6 +131,22 @@ impl Tier {
         }
     }
 
+    /// Called when a deleted topic can no longer come back. `before` still has its notes.
+    pub(crate) fn on_topic_purged(&self, before: &Image, id: TopicId) {
+        let is_in_store = |name: &String| Class::of(name) == Class::Store;
+        if !before.deleted_settings(id).keys().any(is_in_store) {
+            return;
+        }
+        let partitions = (0..).zip(before.deleted_partitions(id));
+        let led =
+            partitions.filter(|(_, partition)| partition.complete.first() == Some(&self.node.id.0));
+        if before.topics.by_name(METADATA_TOPIC).is_some() {
+            self.ledger.deleted.lock().extend(led.map(|(index, _)| (id, index)));
+        }
+        self.purged.lock().insert(id);
+        self.due_with_image();
+    }
+
     /// What an erasure waits for while deleted topics with this name have segments. Each broker looks in the partitions of
     /// `__remote_log_metadata` that it leads, because it also deletes those segments.
     pub(crate) async fn earlier_segments(&self, image: &Image, name: &str) -> Option<String> {
@@ -166,7 +183,7 @@ pub(super) async fn of_deleted_topics(
     let image = tier.node.image();
     let known = image.topics.by_name(METADATA_TOPIC).and_then(|it| it.partitions.get(&index));
     if known.is_some_and(|it| it.leader == tier.node.id) {
-        let is_gone = |key: &PartitionKey| image.topics.by_id(key.0).is_none();
+        let is_gone = |key: &PartitionKey| image.is_gone(key.0);
         let gone: Vec<_> = metadata.catalog.lock().partitions().filter(is_gone).collect();
         gone.into_iter().for_each(|key| remove_all(tier, metadata, key, Proof::Needed));
     }
@@ -210,7 +227,7 @@ fn remove_all(
         if proof == Proof::Needed {
             tokio::time::sleep(RESIGNED).await;
             tier.node.published(committed_metadata(&tier).await?).await;
-            if tier.node.is_stopping() || tier.node.image().topics.by_id(key.0).is_some() {
+            if tier.node.is_stopping() || !tier.node.image().is_gone(key.0) {
                 return Ok(());
             }
         }

@@ -45,8 +45,11 @@ impl Tier {
         let image = self.node.image();
         for topic in tiered_topics(&image) {
             for &partition in topic.partitions.keys() {
-                let name =
-                    TopicIdPartition { name: topic.name.to_string(), id: topic.id, partition };
+                let name = TopicIdPartition {
+                    name: image.stored_name(topic).to_owned(),
+                    id: topic.id,
+                    partition,
+                };
                 forget_lost_copies(self, topic, &name).await?;
             }
         }
@@ -60,7 +63,11 @@ pub(super) async fn repair(tier: &Arc<Tier>) -> Result<Vec<Finding>, TierError> 
     let (image, mut findings) = (tier.node.image(), Vec::new());
     for topic in tiered_topics(&image) {
         for &partition in topic.partitions.keys() {
-            let name = TopicIdPartition { name: topic.name.to_string(), id: topic.id, partition };
+            let name = TopicIdPartition {
+                name: image.stored_name(topic).to_owned(),
+                id: topic.id,
+                partition,
+            };
             match repair_partition(tier, topic, &name).await {
                 Ok(repaired) => findings.extend(repaired.map(Finding::Partition)),
                 Err(error) => findings.push(Finding::Problem(format!(

@@ -187,6 +187,16 @@ impl Authorize for CreateTopicsRequest {
 
 impl Authorize for DeleteTopicsRequest {
     fn authorize(&mut self, access: &Access<'_>, image: &Image) -> Refused<DeleteTopicsResponse> {
+        if let Some(step) = self.kalda_deleted.first() {
+            // The name may belong to others by now. Who has Alter on the cluster can give itself any right.
+            let allowed = match image.deletion(step.topic_id).filter(|_| step.name.is_none()) {
+                Some(head) => cluster_or_topic(access, Operation::Delete, &head.name),
+                None => access.cluster(Operation::Alter),
+            };
+            return Refused::unless(allowed, |error| {
+                crate::cluster::quorum::ControllerRequest::refused(self, error, error.message())
+            });
+        }
         let check = |name: &str| {
             access.topic(Operation::Describe, name)?;
             // The client may see that the topic does not exist.

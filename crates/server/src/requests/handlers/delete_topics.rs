@@ -20,6 +20,9 @@ const STRICT_QUOTA: i16 = 5;
 
 impl ControllerRequest for DeleteTopicsRequest {
     fn decide(&self, with: &mut Deciding<'_>, version: i16) -> Decision<DeleteTopicsResponse> {
+        if let Some(step) = self.kalda_deleted.first() {
+            return with.controller.end_deletion(step, with.wall_ms);
+        }
         let is_disabled = with.controller.static_config.get("delete.topic.enable");
         if is_disabled.is_some_and(|value| value.trim().eq_ignore_ascii_case("false")) {
             let error = if version < 3 {
@@ -43,12 +46,13 @@ impl ControllerRequest for DeleteTopicsRequest {
             mutations.admit(size(found))
         });
         let mut decision = with.controller.delete_topics(&asked);
+        decision.records.extend(with.controller.keep_deleted(&decision.records, with.wall_ms));
         decision.response.throttle_time_ms = mutations.throttle_time_ms();
         let error = ErrorCode::ThrottlingQuotaExceeded;
         let refused = DeleteTopicsRequest {
             topic_names: by_name.into_iter().map(|(name, _)| name).collect(),
             topics: by_id.into_iter().map(|(topic, _)| topic).collect(),
-            timeout_ms: self.timeout_ms,
+            ..DeleteTopicsRequest::default()
         };
         decision.response.responses.extend(refused.refused(error, error.message()).responses);
         decision
@@ -57,12 +61,14 @@ impl ControllerRequest for DeleteTopicsRequest {
     fn refused(&self, error: ErrorCode, message: &str) -> DeleteTopicsResponse {
         let by_name = self.topic_names.iter().map(|name| (Some(name.clone()), Default::default()));
         let by_id = self.topics.iter().map(|topic| (topic.name.clone(), topic.topic_id));
-        let responses = by_name.chain(by_id).map(|(name, topic_id)| DeletableTopicResult {
-            name,
-            topic_id,
-            error_code: error.code(),
-            error_message: Some(message.to_owned()),
-        });
+        let deleted = self.kalda_deleted.iter().map(|step| (None, step.topic_id));
+        let responses =
+            by_name.chain(by_id).chain(deleted).map(|(name, topic_id)| DeletableTopicResult {
+                name,
+                topic_id,
+                error_code: error.code(),
+                error_message: Some(message.to_owned()),
+            });
         let responses = responses.collect();
         DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() }
     }

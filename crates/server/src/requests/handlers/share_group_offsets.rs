@@ -83,7 +83,7 @@ async fn describe(
     let known = topics_of(cx, &group.group_id).await?.topics;
     let image = cx.broker.node.image();
     let topics = match group.topics {
-        None => known,
+        None => Vec::from_iter(known.into_iter().filter(|topic| !image.is_kept(topic.id))),
         Some(topics) => {
             let asked = topics.into_iter().map(|topic| ShareTopic {
                 id: image.topics.by_name(&topic.topic_name).map_or(TopicId::default(), |it| it.id),
@@ -286,7 +286,8 @@ async fn delete(
     cx: &RequestContext,
 ) -> Result<DeleteShareGroupOffsetsResponse, ErrorCode> {
     let group = request.group_id;
-    let known = topics_of(cx, &group).await?;
+    let mut known = topics_of(cx, &group).await?;
+    known.topics.retain(|topic| !cx.broker.node.image().is_kept(topic.id));
     if known.has_members {
         return Err(ErrorCode::NonEmptyGroup);
     }

@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use kalda_client::Record;
+use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use crate::csv_file::text;
@@ -13,6 +14,30 @@ use crate::csv_file::text;
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 type Header = (String, Option<Bytes>);
 type Decode = fn(&RawValue) -> Result<Option<Bytes>, String>;
+
+/// The fields of an object in their order, also those with a repeated name.
+struct Fields<'a>(Vec<(String, &'a RawValue)>);
+
+impl<'a> Deserialize<'a> for Fields<'a> {
+    fn deserialize<D: Deserializer<'a>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_map(Self(Vec::new()))
+    }
+}
+
+impl<'a> Visitor<'a> for Fields<'a> {
+    type Value = Self;
+
+    fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(mut self, mut fields: A) -> Result<Self, A::Error> {
+        while let Some(field) = fields.next_entry()? {
+            self.0.push(field);
+        }
+        Ok(self)
+    }
+}
 
 /// The fields that say where a record was.
 const IGNORED: [&str; 4] = ["broker", "offset", "topic", "tstype"];
@@ -121,7 +146,7 @@ fn base64(value: &RawValue) -> Result<Option<Bytes>, String> {
 
 /// Reads an object, kcat's names and values in turn, or rpk's objects with `key` and `value`.
 fn headers(all: &RawValue, decode: Decode) -> Option<Vec<Header>> {
-    if let Ok(named) = object(all.get()) {
+    if let Ok(Fields(named)) = serde_json::from_str(all.get()) {
         return named.into_iter().map(|(name, it)| Some((name, decode(it).ok()?))).collect();
     }
     let items: Option<Vec<&RawValue>> = serde_json::from_str(all.get()).ok()?;
@@ -142,6 +167,12 @@ mod tests {
 
     fn read(line: &str) -> Result<Record, String> {
         record(line.as_bytes(), &Record::to("t"))
+    }
+
+    #[test]
+    fn headers_keep_their_order_and_repeated_names() {
+        let read = read(r#"{"value": 1, "headers": {"b": "1", "a": "2", "b": "3"}}"#).unwrap();
+        assert_eq!(Vec::from_iter(read.headers.iter().map(|(name, _)| &**name)), ["b", "a", "b"]);
     }
 
     #[test]

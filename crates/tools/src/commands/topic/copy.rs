@@ -182,10 +182,10 @@ async fn refuse_view_of_same(client: &Client, parsed: &Parsed) -> Outcome {
 async fn copy(from: &Client, to: &Client, parsed: &Parsed) -> Outcome {
     let (mut reader, shape) = open(from, parsed).await?;
     let keys = KeySample::read(&from.admin(), from.consumer()?, &shape.topic).await?;
-    let source_ms = expiry::retention_ms(&from.admin(), &shape.topic).await?;
+    let retention = expiry::Retention::of(&from.admin(), &shape.topic).await?;
     let mut target = open_target(Some(from), to, shape, keys, parsed).await?;
     if !parsed.has("keep-retention") {
-        target.watch_retention(source_ms, None).await?;
+        target.watch_retention(retention, None).await?;
     }
     let progress = progress::bar("records");
     progress.set_length(reader.offsets_left());
@@ -297,7 +297,7 @@ async fn import(to: &Client, parsed: &Parsed) -> Outcome {
     shape.configs = settings::of_copy(&admin, &shape.topic, shape.configs).await?;
     let mut target = open_target(None, to, shape, keys, parsed).await?;
     if !parsed.has("keep-retention") {
-        target.watch_retention(None, oldest_ms).await?;
+        target.watch_retention(expiry::Retention::default(), oldest_ms).await?;
     }
     let progress = progress::bar("records");
     progress.set_length(records);
@@ -342,7 +342,11 @@ async fn open_target(
     let (admin, copy) =
         (client.admin(), parsed.value("to-topic")?.unwrap_or(&shape.topic).to_owned());
     // A file has no ACLs, but its topic may still have some in this cluster.
-    let acls = denials::visible_acls(&from.unwrap_or(client).admin()).await?.unwrap_or_default();
+    let acls = {
+        let (source, is_same_cluster) =
+            (from.unwrap_or(client).admin(), from.is_none() || !parsed.has("to-server"));
+        denials::of_source(&source, &shape.topic, is_same_cluster.then_some(&*copy)).await?
+    };
     let names = Names { original: &shape.topic, copy: &copy };
     let denials = Denials::plan(&admin, &acls, &[names]).await?;
     denials.create(&admin, &|note| complain!("{note}")).await?;

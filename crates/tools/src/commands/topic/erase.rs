@@ -6,6 +6,7 @@ use std::time::Duration;
 use kalda_client::{Admin, Client};
 use kalda_env::{Clock, OsRng, SystemClock};
 use kalda_inspect::keys::Key;
+use kalda_moves::deleted::{self, Deleted};
 use kalda_moves::erase::{self, ErasureReport, SetAside, Wanted};
 use kalda_moves::kinds;
 use tokio::time::Instant;
@@ -24,6 +25,7 @@ use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome};
 use crate::options::Parsed;
 use crate::output::{complain, print_line};
+use crate::report::time;
 
 pub(super) fn command() -> Command {
     Command::of_cluster("erase", "Removes records from every replica, tiered object, scheduled backup and mirror.", run)
@@ -114,15 +116,27 @@ fn run(request: &Request) -> Outcome {
 
 async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
     let (admin, timeout) = (&client.admin(), parsed.number("timeout")?.map(Duration::from_secs));
-    let topics = topics(admin, parsed).await?;
+    let deleted = deleted_topics(admin, parsed).await?;
+    let topics = topics(admin, parsed, &deleted).await?;
     if let Some(id) = parsed.value("withdraw")? {
         return withdraw(admin, &topics[0], id).await;
     }
     let names = topics.join(",");
     let erasures = match parsed.has("resume") {
         true => resume(admin, &topics).await?,
-        false => order(client, parsed, &topics).await?,
+        false => {
+            for Deleted { head, .. } in &deleted {
+                complain!(
+                    "The erasure purges the topic {} that was deleted at {}, with all its records.",
+                    head.name,
+                    time(head.deleted_ms)
+                );
+            }
+            let Some(erasures) = order(client, parsed, &topics).await? else { return Ok(()) };
+            erasures
+        }
     };
+    let is_purged = super::deleted::purge_all(admin, &deleted).await?;
     let limit = Limit { deadline: timeout.map(|it| Instant::now() + it), topics: &names };
     // Brokers complete these orders even if this command ends early.
     let mut pursuits = Vec::new();
@@ -133,7 +147,9 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
         }
         pursuits.push(pursuit);
     }
-    let mut outcome = Ok(());
+    // An order waits for all brokers, also for the earlier topics of its name.
+    let has_orders = deleted.iter().all(|topic| topics.contains(&topic.head.name));
+    let mut outcome = if is_purged || has_orders { Ok(()) } else { Err(Failure::Code(INCOMPLETE)) };
     for (erasure, pursuit) in erasures.into_iter().zip(pursuits) {
         let report = finish(client, erasure, pursuit, limit).await?;
         // The orders go last, so that an interruption loses no report.
@@ -146,8 +162,23 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
     outcome
 }
 
-/// The topics that the operand names. There is at least one.
-async fn topics(admin: &Admin, parsed: &Parsed) -> Outcome<Vec<String>> {
+/// The deleted topics that the operand names. Nobody can search them, so a new erasure purges them.
+async fn deleted_topics(admin: &Admin, parsed: &Parsed) -> Outcome<Vec<Deleted>> {
+    if parsed.has("resume") || parsed.has("withdraw") {
+        return Ok(Vec::new());
+    }
+    let (operand, mut all) =
+        (parsed.value("topic")?.unwrap_or_default(), deleted::list(admin).await?);
+    all.retain(|Deleted { head, .. }| {
+        operand
+            .split(',')
+            .any(|name| head.name == name || parsed.has("prefixed") && head.name.starts_with(name))
+    });
+    Ok(all)
+}
+
+/// The topics that the operand names, without those that are only `deleted`.
+async fn topics(admin: &Admin, parsed: &Parsed, deleted: &[Deleted]) -> Outcome<Vec<String>> {
     let operand = parsed.value("topic")?.unwrap_or_default();
     let mut names = Vec::from_iter(operand.split(',').map(str::to_owned));
     names.sort();
@@ -158,12 +189,20 @@ async fn topics(admin: &Admin, parsed: &Parsed) -> Outcome<Vec<String>> {
     if names.len() > 1 && (parsed.has("partition") || parsed.has("withdraw")) {
         return Err(Failure::usage("--partition and --withdraw need a single topic"));
     }
+    let deleted = deleted.iter().map(|topic| &topic.head.name);
     if !parsed.has("prefixed") {
+        for name in deleted {
+            if admin.partition_counts(std::slice::from_ref(name)).await?.is_empty() {
+                names.retain(|other| other != name);
+            }
+        }
         return Ok(names);
     }
     let mut all = kinds::all(admin).await?;
     all.retain(|name, _| !kinds::is_internal(name) && names.iter().any(|it| name.starts_with(it)));
-    if let Some(unused) = names.iter().find(|it| !all.keys().any(|name| name.starts_with(*it))) {
+    if let Some(unused) =
+        names.iter().find(|it| !all.keys().chain(deleted.clone()).any(|name| name.starts_with(*it)))
+    {
         return Err(Failure::Message(format!(
             "No topic that this user may describe begins with {unused}."
         )));
@@ -200,8 +239,12 @@ async fn resume(admin: &Admin, topics: &[String]) -> Outcome<Vec<Erasure>> {
     Ok(all)
 }
 
-/// Checks all topics, and then places their orders. A dry run places none.
-async fn order(client: &Client, parsed: &Parsed, topics: &[String]) -> Outcome<Vec<Erasure>> {
+/// Checks all topics, and then places their orders. `None` after a dry run.
+async fn order(
+    client: &Client,
+    parsed: &Parsed,
+    topics: &[String],
+) -> Outcome<Option<Vec<Erasure>>> {
     let (admin, schemas, bytes) =
         (&client.admin(), Arc::new(registry(parsed, client)?), key_of(parsed)?);
     let key = parsed.value("key")?.map(Key::Text).or(bytes.as_deref().map(Key::Bytes));
@@ -235,14 +278,14 @@ async fn order(client: &Client, parsed: &Parsed, topics: &[String]) -> Outcome<V
         planned.push((erasure, keys));
     }
     if !preview::goes_on(client, parsed, &planned).await? {
-        return Ok(Vec::new());
+        return Ok(None);
     }
     for (Erasure { topic, orders, .. }, _) in &mut planned {
         for order in orders.iter_mut().rev() {
             *order = erase::place(admin, topic, order).await?;
         }
     }
-    Ok(planned.into_iter().map(|it| it.0).collect())
+    Ok(Some(planned.into_iter().map(|it| it.0).collect()))
 }
 
 /// Waits for the orders, and then for those of their dead letters.

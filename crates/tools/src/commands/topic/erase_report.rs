@@ -72,7 +72,7 @@ impl Report {
         }
         let unconfirmed = mirrors.unconfirmed.iter();
         self.unreached.extend(
-            unconfirmed.map(|copier| format!("{copier}, which has not confirmed the erasure")),
+            unconfirmed.map(|copier| format!("{copier}, which has not confirmed the erasure (if its cluster is gone, `kalda jobs --release {copier}` forgets it within a day)")),
         );
         self.mirrors = mirrors;
     }

@@ -1,57 +1,97 @@
 //! Refuses to copy or import records that the retention of their new topic would delete at once.
 
-use kalda_client::Admin;
+use std::collections::BTreeMap;
+
 use kalda_client::admin::ConfigResource;
+use kalda_client::{Admin, Record};
 use kalda_env::{Clock, SystemClock};
 
 use crate::failure::{Failure, Outcome};
 
-/// How long a topic keeps records. `None` if it has no limit, sets their timestamps itself, or hides its settings.
-pub(super) async fn retention_ms(admin: &Admin, topic: &str) -> Outcome<Option<i64>> {
-    let settings = match admin.describe_configs(&ConfigResource::topic(topic)).await {
-        Err(error) if !error.is_retriable() => return Ok(None),
-        described => described?,
-    };
-    let value = |name| settings.iter().find(|setting| setting.name == name)?.value.as_deref();
-    let deletes = value("cleanup.policy").is_some_and(|policy| policy.contains("delete"))
-        && value("message.timestamp.type") != Some("LogAppendTime");
-    Ok(value("retention.ms").and_then(|ms| ms.trim().parse().ok()).filter(|ms| deletes && *ms >= 0))
+/// How much a topic keeps. `None` is no limit, or one that the topic hides.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Retention {
+    /// Also `None` if the topic sets the timestamps itself.
+    ms: Option<i64>,
+    /// For each partition.
+    bytes: Option<i64>,
 }
 
-/// The timestamps that a topic would not keep.
+impl Retention {
+    pub(super) async fn of(admin: &Admin, topic: &str) -> Outcome<Self> {
+        let settings = match admin.describe_configs(&ConfigResource::topic(topic)).await {
+            Err(error) if !error.is_retriable() => return Ok(Self::default()),
+            described => described?,
+        };
+        let value = |name| settings.iter().find(|setting| setting.name == name)?.value.as_deref();
+        let deletes = value("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
+        let limit = |name| value(name)?.trim().parse().ok().filter(|limit| deletes && *limit >= 0);
+        let ms = limit("retention.ms")
+            .filter(|_| value("message.timestamp.type") != Some("LogAppendTime"));
+        Ok(Self { ms, bytes: limit("retention.bytes") })
+    }
+}
+
+/// The records that a topic would not keep.
 pub(super) struct Expiry {
     topic: String,
-    retention_ms: i64,
-    /// The source is about to delete older records too.
-    source_ms: Option<i64>,
+    /// The limits that are lower than those of the source, which is about to delete its oldest records too.
+    limits: Retention,
     now_ms: i64,
+    /// The bytes so far, by partition. Those whose partition the producer chooses count together.
+    bytes: BTreeMap<Option<i32>, i64>,
 }
 
 impl Expiry {
-    pub(super) async fn of(
-        admin: &Admin,
-        topic: &str,
-        source_ms: Option<i64>,
-    ) -> Outcome<Option<Self>> {
-        let (limit, now_ms) = (retention_ms(admin, topic).await?, SystemClock::new().wall_ms().0);
-        Ok(limit.map(|retention_ms| Self {
+    pub(super) async fn of(admin: &Admin, topic: &str, source: Retention) -> Outcome<Self> {
+        let own = Retention::of(admin, topic).await?;
+        let lower = |own: Option<i64>, source: Option<i64>| {
+            own.filter(|own| source.is_none_or(|source| *own < source))
+        };
+        let limits =
+            Retention { ms: lower(own.ms, source.ms), bytes: lower(own.bytes, source.bytes) };
+        Ok(Self {
             topic: topic.to_owned(),
-            retention_ms,
-            source_ms,
-            now_ms,
-        }))
+            limits,
+            now_ms: SystemClock::new().wall_ms().0,
+            bytes: BTreeMap::new(),
+        })
     }
 
     /// `written` is the number of records before this one.
-    pub(super) fn check(&self, timestamp: i64, written: u64) -> Outcome {
-        let Self { topic, retention_ms, source_ms, now_ms } = self;
-        let is_shorter = source_ms.is_none_or(|source_ms| *retention_ms < source_ms);
-        if !is_shorter || timestamp < 0 || now_ms - timestamp <= *retention_ms {
-            return Ok(());
+    pub(super) fn add(&mut self, record: &Record, written: u64) -> Outcome {
+        self.check_time(record.timestamp.unwrap_or(-1), written)?;
+        let Some(limit) = self.limits.bytes else { return Ok(()) };
+        let bytes = self.bytes.entry(record.partition).or_default();
+        *bytes += [&record.key, &record.value]
+            .into_iter()
+            .flatten()
+            .map(|data| data.len() as i64)
+            .sum::<i64>();
+        match *bytes > limit {
+            true => Err(self.refusal(
+                ("retention.bytes", limit),
+                "its first records to make room for the others",
+                written,
+            )),
+            false => Ok(()),
         }
-        Err(Failure::Message(format!(
-            "{topic} has retention.ms={retention_ms}, so it would delete the record of {} at once. {written} records were written. Run `kalda topic alter {topic} -c retention.ms=-1` first, or add --keep-retention",
-            crate::report::time(timestamp)
-        )))
+    }
+
+    pub(super) fn check_time(&self, timestamp: i64, written: u64) -> Outcome {
+        match self.limits.ms.filter(|limit| timestamp >= 0 && self.now_ms - timestamp > *limit) {
+            Some(limit) => {
+                let what = format!("the record of {} at once", crate::report::time(timestamp));
+                Err(self.refusal(("retention.ms", limit), &what, written))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn refusal(&self, (setting, limit): (&str, i64), what: &str, written: u64) -> Failure {
+        let topic = &self.topic;
+        Failure::Message(format!(
+            "{topic} has {setting}={limit}, so it would delete {what}. {written} records were written. Run `kalda topic alter {topic} -c {setting}=-1` first, or add --keep-retention"
+        ))
     }
 }

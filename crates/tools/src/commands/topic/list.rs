@@ -24,12 +24,16 @@ pub(super) fn command() -> Command {
         .example("topic list --unused 7d")
         .args([
             flag("internal", "Also list internal topics."),
+            flag("deleted", "List the deleted topics that can be brought back instead.").conflicts_with_all(["internal", "unused"]),
             option("unused", "DURATION", "Only topics without a reader or a writer for so long, such as 7d."),
             json(),
         ])
 }
 
 fn run(request: &Request) -> Outcome {
+    if request.parsed.has("deleted") {
+        return super::deleted::list(request);
+    }
     let parse = |text| {
         duration_ms(text).ok_or_else(|| Failure::usage("--unused takes a duration such as 7d."))
     };

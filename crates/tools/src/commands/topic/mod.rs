@@ -2,6 +2,7 @@
 
 mod copy;
 mod dead_letters;
+mod deleted;
 mod erase;
 mod erase_keys;
 mod erase_mirrors;
@@ -83,9 +84,12 @@ pub(super) fn command() -> Command {
             .example("topic empty orders")
             .args([operand("TOPIC"), dry_run(), yes(), json()]),
         Command::of_cluster("delete", "Deletes topics with all their records.", delete)
+            .notes("For a day, `kalda topic undelete` brings a topic back, and `kalda topic purge` frees its space.")
             .needs("Delete on the topic")
             .example("topic delete orders")
             .args([operands("TOPIC"), dry_run(), yes(), json()]),
+        deleted::undelete_command(),
+        deleted::purge_command(),
         copy::copy_command(),
         copy::export_command(),
         copy::import_command(),

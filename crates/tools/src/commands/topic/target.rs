@@ -13,7 +13,7 @@ use crate::options::Parsed;
 use crate::outbox::Outbox;
 use crate::output::complain;
 
-use super::expiry::Expiry;
+use super::expiry::{Expiry, Retention};
 use super::line::{Entry, Shape};
 
 /// If a new topic had this config from the start, the broker would replace the timestamps.
@@ -141,14 +141,14 @@ impl Destination {
         })
     }
 
-    /// From now on, refuses records that the topic would delete at once. `source_ms` is the retention of a topic that is copied.
+    /// From now on, refuses records that the topic would delete at once. `source` is the retention of a topic that is copied.
     pub(super) async fn watch_retention(
         &mut self,
-        source_ms: Option<i64>,
+        source: Retention,
         oldest_ms: Option<i64>,
     ) -> Outcome {
-        self.expiry = Expiry::of(&self.admin, &self.topic, source_ms).await?;
-        self.expiry.iter().zip(oldest_ms).try_for_each(|(expiry, ms)| expiry.check(ms, 0))
+        let expiry = self.expiry.insert(Expiry::of(&self.admin, &self.topic, source).await?);
+        oldest_ms.map_or(Ok(()), |ms| expiry.check_time(ms, 0))
     }
 
     /// Sends a record.
@@ -165,8 +165,8 @@ impl Destination {
             );
             return Err(foreign_id(&why, &written));
         }
-        if let Some((expiry, timestamp)) = self.expiry.as_ref().zip(record.timestamp)
-            && let Err(refusal) = expiry.check(timestamp, self.sent)
+        if let Some(expiry) = &mut self.expiry
+            && let Err(refusal) = expiry.add(&record, self.sent)
         {
             return self.outbox.flush().await.and(Err(refusal));
         }

@@ -285,8 +285,12 @@ fn clients_get_an_error_while_the_coordinator_loads() {
             .await;
         assert_eq!(listed, [Err(ErrorCode::CoordinatorLoadInProgress)]);
         // Events during the load are handled afterwards.
-        let names = ["t".into()];
-        rig.broker.coordinators.groups.on_topics_deleted(&rig.broker.coordinators, &names);
+        let deleted = vec![("t".to_owned(), kalda_model::Uuid(7))];
+        rig.broker.coordinators.groups.on_topics_deleted(
+            &rig.broker.coordinators,
+            deleted,
+            Vec::new(),
+        );
         drop(release);
         rig.live::<GroupShard>().loaded().await;
         assert_eq!(committed(&rig).await, Ok(-1));

@@ -281,7 +281,12 @@ async fn sweep(
     // A broker with newer metadata may have reported a new topic.
     let image = tier.node.image();
     let has_topic = |id: &str| id.parse().is_ok_and(|id| image.topics.by_id(id).is_some());
+    // No replica names the objects of a deleted topic, so all wait for longer than it is kept.
+    let kept = image.kept_topics().filter(|(_, head)| head.is_diskless);
+    let kept_ms =
+        kept.map(|(_, head)| (head.until_ms - head.deleted_ms).saturating_add(60_000)).max();
     let delay_ms = if is_erased(&image, stored) { 0 } else { tier.settings.delete_delay_ms };
+    let delay_ms = delay_ms.max(kept_ms.unwrap_or(0));
     let mut due = next.on_round(&round, has_topic, (tier.node.clock.wall_ms(), delay_ms));
     let held = hold_for_recovery(tier, &next, &mut due).await;
     let empty = next.take_empty_shelf(&round);
@@ -312,7 +317,9 @@ async fn sweep(
             // The topic may be diskless again, and then needs a new one.
             tier.described.lock().remove(&id);
             deleted?;
-            super::index::forget(tier, id).await?;
+            if !image.is_kept(id) {
+                super::index::forget(tier, id).await?;
+            }
         }
     }
     tier.store.put_json(tier.diskless.keys.inventory(), &next).await?;

@@ -1,0 +1,256 @@
+//! Remembers the topics that clients delete, brings them back, and forgets them.
+//! See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
+
+use kalda_extensions::settings::{Class, STORED_NAME};
+use kalda_extensions::state::deleted::RETENTION;
+use kalda_metadata::deleted::{self, Head, Partition};
+use kalda_metadata::shrink::{PAUSED, STAGING_PREFIX};
+use kalda_metadata::{
+    ConfigMap, ConfigResource, DISKLESS_ENABLE, KALDA_UNDELETE, PartitionRegistration, TopicImage,
+};
+use kalda_model::{BrokerId, LeaderEpoch, PartitionEpoch, TopicId, WallMs};
+use kalda_protocol::ErrorCode;
+use kalda_protocol::messages::create_topics::CreatableTopic;
+use kalda_protocol::messages::delete_topics::{
+    DeletableTopicResult, DeleteTopicsResponse, DeletedTopicStep,
+};
+use kalda_protocol::stored::metadata::MetadataRecord;
+
+use crate::alter_configs::Changes;
+use crate::create_topics::TopicPlan;
+use crate::placement::place;
+use crate::replica_limit::ReplicaCounts;
+use crate::store_access::Storage;
+use crate::tiered_topics::is_true;
+use crate::topic_rules::Policy;
+use crate::{Controller, Decision, Refusal};
+
+/// The notes of all deleted topics are in the memory of every node. The oldest give way.
+const BYTES_MAX: usize = 16 << 20;
+/// The notes of an undeleted topic stay so long for brokers and coordinators that were down.
+const FOLLOWING_MS: i64 = 86_400_000;
+
+impl Controller<'_> {
+    /// The notes for the topics that these records delete.
+    #[must_use]
+    pub fn keep_deleted(&self, records: &[MetadataRecord], now_ms: WallMs) -> Vec<MetadataRecord> {
+        let retention_ms = self.broker_number(RETENTION);
+        // Another broker would delete the tiered segments and the offsets of groups.
+        let is_wanted = retention_ms > 0
+            && self.image.brokers.values().all(|broker| broker.has_feature(KALDA_UNDELETE));
+        let topics = records.iter().filter_map(|record| match record {
+            MetadataRecord::RemoveTopic(removal) => self.image.topics.by_id(removal.topic_id),
+            _ => None,
+        });
+        let (mut changes, mut added) = (Changes::new(), 0);
+        for topic in topics {
+            changes.extend(self.without_notes(topic.id));
+            if is_wanted
+                && !self.is_internal(&topic.name)
+                && !topic.name.starts_with(STAGING_PREFIX)
+            {
+                let notes = self.notes_of(topic, now_ms, retention_ms);
+                let bytes = added + size(&notes);
+                if bytes <= BYTES_MAX {
+                    added = bytes;
+                    changes.extend(notes.into_iter().map(|(name, value)| (name, Some(value))));
+                }
+            }
+        }
+        let mut excess = (size(self.image.deletion_notes()) + added).saturating_sub(BYTES_MAX);
+        let mut oldest = Vec::from_iter(self.image.kept_topics().take_while(|_| excess > 0));
+        oldest.sort_by_key(|(_, head)| head.deleted_ms);
+        for (id, _) in oldest {
+            if excess > 0 {
+                excess = excess
+                    .saturating_sub(self.image.deletion_notes_of(id).map(|(_, len)| len).sum());
+                changes.extend(self.without_notes(id));
+            }
+        }
+        self.note_records(changes)
+    }
+
+    /// Brings a deleted topic back, or purges it. Both can be repeated.
+    #[must_use]
+    pub fn end_deletion(
+        &self,
+        step: &DeletedTopicStep,
+        now_ms: WallMs,
+    ) -> Decision<DeleteTopicsResponse> {
+        let mut result = DeletableTopicResult { topic_id: step.topic_id, ..Default::default() };
+        let records = match &step.name {
+            Some(name) => self.undelete(step, name, now_ms),
+            None if self.image.topics.by_id(step.topic_id).is_some() => {
+                Err(refusal("the topic is back"))
+            }
+            None => Ok(self.note_records(self.without_notes(step.topic_id))),
+        };
+        let mut records = records.unwrap_or_else(|refusal| {
+            (result.error_code, result.error_message) =
+                (refusal.code.code(), Some(refusal.message));
+            Vec::new()
+        });
+        records.retain(|_| !step.validate_only);
+        Decision {
+            records,
+            response: DeleteTopicsResponse { responses: vec![result], ..Default::default() },
+        }
+    }
+
+    /// When [`Self::forget_deletions`] has something to do.
+    #[must_use]
+    pub fn next_deletion_end(&self) -> Option<WallMs> {
+        self.image.deletions().map(|(_, head)| WallMs(head.until_ms)).min()
+    }
+
+    /// Removes the notes whose time is over.
+    #[must_use]
+    pub fn forget_deletions(&self, now_ms: WallMs) -> Decision<()> {
+        let over = self.image.deletions().filter(|(_, head)| head.until_ms <= now_ms.0);
+        Decision {
+            records: self.note_records(over.flat_map(|(id, _)| self.without_notes(id)).collect()),
+            response: (),
+        }
+    }
+
+    /// Nobody can search a deleted topic, so an erasure purges the earlier topics of its name.
+    pub(crate) fn purge_earlier(&self, name: &str) -> Vec<MetadataRecord> {
+        let earlier = self.image.kept_topics().filter(|(_, head)| head.name == name);
+        self.note_records(earlier.flat_map(|(id, _)| self.without_notes(id)).collect())
+    }
+
+    fn notes_of(&self, topic: &TopicImage, now_ms: WallMs, retention_ms: i64) -> ConfigMap {
+        let mut settings = self.settings_of(&topic.name);
+        settings.retain(|name, _| name != PAUSED && Class::of(name) != Class::Throttle);
+        let head = Head {
+            name: topic.name.to_string(),
+            deleted_ms: now_ms.0,
+            until_ms: now_ms.0.saturating_add(retention_ms),
+            is_diskless: settings.get(DISKLESS_ENABLE).is_some_and(|value| is_true(value)),
+        };
+        let partitions = topic.partitions.values().map(|partition| {
+            let settled =
+                partition.replicas.iter().filter(|id| !partition.adding_replicas.contains(id));
+            let replicas = Vec::from_iter(settled.map(|id| id.0));
+            let mut complete =
+                Vec::from_iter(partition.isr.iter().chain(&partition.elr).map(|id| id.0));
+            complete.retain(|id| replicas.contains(id));
+            complete.sort_by_key(|id| *id != partition.leader.0);
+            Partition {
+                replicas,
+                complete,
+                leader_epoch: partition.leader_epoch.0,
+                epoch: partition.partition_epoch.0,
+            }
+        });
+        deleted::notes(topic.id, &head, &Vec::from_iter(partitions), &settings)
+    }
+
+    fn undelete(
+        &self,
+        step: &DeletedTopicStep,
+        name: &str,
+        now_ms: WallMs,
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
+        let id = step.topic_id;
+        match self.image.topics.by_id(id) {
+            Some(topic) if *topic.name == *name => return Ok(Vec::new()),
+            Some(topic) => return Err(refusal(format!("the topic is back as {}", topic.name))),
+            None => {}
+        }
+        let head = self.image.deletion(id).filter(|head| now_ms.0 < head.until_ms);
+        let head = head.ok_or_else(|| refusal("the topic is no longer kept"))?;
+        self.check_new_name(name)?;
+        let (mut settings, mut kept) =
+            (self.image.deleted_settings(id), self.image.deleted_partitions(id));
+        if step.partitions.len() != kept.len() {
+            return Err(Refusal::new(ErrorCode::InvalidRequest, "the topic had other partitions"));
+        }
+        let shape =
+            CreatableTopic { name: name.to_owned(), num_partitions: -1, ..Default::default() };
+        if self
+            .source_of_new(&shape, &settings)?
+            .is_some_and(|source| source.partitions.len() != kept.len())
+        {
+            return Err(refusal(
+                "the source of this view has other partitions now; create the view again",
+            ));
+        }
+        self.check_table(name, None, &settings)?;
+        if name != head.name {
+            Policy::of(self).admit(
+                name,
+                [kept.len(), kept.first().map_or(0, |first| first.replicas.len())],
+                &settings,
+            )?;
+            if settings.keys().any(|setting| Class::of(setting) == Class::Store) {
+                settings.entry(STORED_NAME.to_owned()).or_insert_with(|| head.name.clone());
+            }
+        }
+        let mut plan = TopicPlan { id, partitions: [].into(), settings };
+        for ((index, old), found) in (0..).zip(&mut kept).zip(&step.partitions) {
+            old.complete.retain(|broker| found.brokers.contains(broker));
+            let partition = self.continued(old, Storage::of(&plan.settings))?;
+            old.complete.retain(|broker| partition.isr.contains(&BrokerId(*broker)));
+            if old.complete.is_empty() && !found.brokers.is_empty() {
+                let text = format!("no broker with the records of partition {index} is active");
+                return Err(Refusal::new(ErrorCode::BrokerNotAvailable, text));
+            }
+            plan.partitions.insert(index, partition);
+        }
+        let replicas =
+            plan.partitions.values().flat_map(|partition| partition.replicas.iter().copied());
+        ReplicaCounts::of(self.image).add(replicas)?;
+        let mut changes = self.without_notes(id);
+        let head = Head { until_ms: now_ms.0 + FOLLOWING_MS, ..head };
+        let notes = deleted::notes(id, &head, &kept, &ConfigMap::new());
+        changes.extend(notes.into_iter().map(|(name, value)| (name, Some(value))));
+        let mut records = self.note_records(changes);
+        plan.push_records(name, &mut records);
+        Ok(records)
+    }
+
+    /// Only the replicas that still have their logs are in sync. Other brokers take the places of unregistered ones.
+    fn continued(
+        &self,
+        old: &Partition,
+        storage: Storage,
+    ) -> Result<PartitionRegistration, Refusal> {
+        let mut replicas = Vec::from_iter(old.replicas.iter().copied().map(BrokerId));
+        replicas.retain(|id| self.image.brokers.contains_key(id));
+        if replicas.len() < old.replicas.len() {
+            let others = (1..=old.replicas.len())
+                .rev()
+                .find_map(|count| place(self.image, self.rng, 1, count).ok());
+            let others = Vec::from_iter(
+                others.into_iter().flatten().flatten().filter(|id| !replicas.contains(id)),
+            );
+            replicas.extend(others);
+            replicas.truncate(old.replicas.len());
+        }
+        let mut new = self.new_partition(replicas, storage)?;
+        let complete = old.complete.iter().copied().map(BrokerId).filter(|id| new.isr.contains(id));
+        if let complete @ [first, ..] = &Vec::from_iter(complete)[..] {
+            (new.leader, new.isr) = (*first, complete.to_vec());
+        }
+        new.leader_epoch = LeaderEpoch(old.leader_epoch + 1);
+        new.partition_epoch = PartitionEpoch(old.epoch + 1);
+        Ok(new)
+    }
+
+    fn without_notes(&self, id: TopicId) -> Changes {
+        self.image.deletion_notes_of(id).map(|(name, _)| (name, None)).collect()
+    }
+
+    fn note_records(&self, changes: Changes) -> Vec<MetadataRecord> {
+        self.records_of(&ConfigResource::deleted_topics(), changes)
+    }
+}
+
+fn size(notes: &ConfigMap) -> usize {
+    notes.iter().map(|(name, value)| name.len() + value.len()).sum()
+}
+
+fn refusal(text: impl Into<String>) -> Refusal {
+    Refusal::new(ErrorCode::PolicyViolation, text)
+}

@@ -1,0 +1,75 @@
+//! What the cluster keeps of a deleted topic, so that an operator can bring it back. The controller has notes on
+//! broker -3, and each broker has the closed logs. See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
+
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// The broker whose settings are the notes.
+pub const BROKER: i32 = -3;
+/// The broker setting with the time for which a deleted topic is kept.
+pub const RETENTION: &str = "deleted.topic.retention.ms";
+/// The call that returns a [`Report`].
+pub const QUERY: &str = "deleted";
+
+/// A deleted topic.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Head {
+    /// The name that it had.
+    pub name: String,
+    /// When it was deleted.
+    pub deleted_ms: i64,
+    /// When the controller removes the notes.
+    pub until_ms: i64,
+    /// Whether only the object store has its records.
+    pub is_diskless: bool,
+}
+
+/// A partition of a deleted topic.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Partition {
+    /// The brokers of its replicas.
+    pub replicas: Vec<i32>,
+    /// Those that had all committed records, the leader first. After an undeletion, those that serve their old log.
+    pub complete: Vec<i32>,
+    /// The last leader epoch.
+    pub leader_epoch: i32,
+    /// The last partition epoch.
+    pub epoch: i32,
+}
+
+/// The closed log of a replica.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct KeptLog {
+    /// The log start offset.
+    pub start: i64,
+    /// The high watermark, as far as the replica knew it.
+    pub high_watermark: i64,
+    /// The log end offset.
+    pub end: i64,
+    /// The first offset of the oldest transaction without a marker.
+    pub open_from: Option<i64>,
+    /// Its size on the disk.
+    pub bytes: u64,
+}
+
+/// What a broker knows, by topic id.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Report {
+    /// The topics that can be brought back.
+    pub topics: BTreeMap<String, (Head, Vec<Partition>)>,
+    /// The logs on its disks, also those that it is about to remove.
+    pub logs: BTreeMap<String, BTreeMap<i32, KeptLog>>,
+}
+
+/// The text of a note or of a file.
+pub fn text(value: &impl Serialize) -> String {
+    serde_json::json!(value).to_string()
+}
+
+/// The reverse of [`text`].
+#[must_use]
+pub fn parse<T: DeserializeOwned>(text: &str) -> Option<T> {
+    serde_json::from_str(text).ok()
+}

@@ -1,0 +1,196 @@
+//! The logs that this broker keeps of deleted topics. They are closed, and have the names of deleted directories with
+//! the topic id as their unique part. See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use kalda_extensions::state::deleted::{self, KeptLog, Report};
+use kalda_metadata::Image;
+use kalda_model::{BrokerId, TopicId, TopicPartition, Uuid};
+use kalda_partitions::DataDirectory;
+use kalda_partitions::hosted::Closed;
+use kalda_storage::StorageError;
+use parking_lot::Mutex;
+
+use crate::node::Node;
+
+/// The file with the offsets that a log has in the checkpoints while it is served. A log that never had a record has none.
+const OFFSETS_FILE: &str = "kalda-deleted";
+
+type Key = (TopicId, i32);
+
+/// The metadata publisher adds, takes and dooms logs. Only the housekeeping removes their files.
+#[derive(Debug, Default)]
+pub(crate) struct KeptLogs(Mutex<BTreeMap<Key, Kept>>);
+
+/// A log in a deleted directory.
+#[derive(Clone, Debug)]
+pub(crate) struct Kept {
+    pub(crate) directory: Arc<DataDirectory>,
+    pub(crate) path: PathBuf,
+    pub(crate) offsets: KeptLog,
+    topic: Arc<str>,
+    deleted_ms: i64,
+    /// Whether it waits for its removal.
+    is_doomed: bool,
+}
+
+impl KeptLogs {
+    /// Keeps a log that is closed, and frees its name.
+    pub(crate) fn add(
+        &self,
+        (image, id): (&Image, TopicId),
+        directory: &Arc<DataDirectory>,
+        name: &TopicPartition,
+        closed: Closed,
+    ) -> Result<(), StorageError> {
+        let Closed { start, high_watermark, end, open_from, bytes } = closed;
+        let open_from = open_from.map(|offset| offset.0);
+        let offsets = KeptLog {
+            start: start.0,
+            high_watermark: high_watermark.0,
+            end: end.0,
+            open_from,
+            bytes,
+        };
+        let storage = &directory.storage;
+        if offsets.end > 0 {
+            let path = storage.partition_dir(name).join(OFFSETS_FILE);
+            let written = storage.disk().replace(&path, deleted::text(&offsets).as_bytes());
+            written.map_err(|source| StorageError::Disk { path, source })?;
+        }
+        let path = storage.rename_for_delete(name, id)?;
+        self.insert((image, id), directory, name, path, offsets);
+        Ok(())
+    }
+
+    /// Notes a directory that an earlier run has kept.
+    pub(crate) fn add_found(&self, image: &Image, directory: &Arc<DataDirectory>, path: PathBuf) {
+        let Some((name, id)) = kalda_storage::directory::parse_deleted(&path) else { return };
+        let Some(head) = image.deletion(id) else { return };
+        let offsets = offsets_in(directory, &path);
+        let files = directory.storage.disk().list(&path).unwrap_or_default();
+        let is_empty =
+            |file: &str| directory.storage.disk().len(&path.join(file)).is_ok_and(|len| len == 0);
+        let mut segments =
+            files.iter().filter(|file| Path::new(&file.name).extension() == Some("log".as_ref()));
+        if offsets.is_some()
+            || segments.all(|file| file.name.starts_with(&"0".repeat(20)) && is_empty(&file.name))
+        {
+            let name = TopicPartition::new(head.name, name.partition);
+            self.insert((image, id), directory, &name, path, offsets.unwrap_or_default());
+        }
+    }
+
+    fn insert(
+        &self,
+        (image, id): (&Image, TopicId),
+        directory: &Arc<DataDirectory>,
+        name: &TopicPartition,
+        path: PathBuf,
+        offsets: KeptLog,
+    ) {
+        let deleted_ms = image.deletion(id).map_or(0, |head| head.deleted_ms);
+        let (directory, topic) = (Arc::clone(directory), Arc::clone(&name.topic));
+        let kept = Kept { directory, path, offsets, topic, deleted_ms, is_doomed: false };
+        self.0.lock().insert((id, name.partition), kept);
+    }
+
+    /// Whether there is a log of this replica, also one that waits for its removal.
+    pub(crate) fn has(&self, key: Key) -> bool {
+        self.0.lock().contains_key(&key)
+    }
+
+    /// Leaves out the kept directories.
+    pub(crate) fn without_own(&self, mut paths: Vec<PathBuf>) -> Vec<PathBuf> {
+        let all = self.0.lock();
+        let own = std::collections::BTreeSet::from_iter(all.values().map(|kept| &kept.path));
+        paths.retain(|path| !own.contains(path));
+        paths
+    }
+
+    /// Takes a log to serve it again.
+    pub(crate) fn take(&self, key: Key) -> Option<Kept> {
+        self.0.lock().extract_if(key..=key, |_, kept| !kept.is_doomed).next().map(|(_, kept)| kept)
+    }
+
+    /// Undoes [`Self::take`].
+    pub(crate) fn put_back(&self, key: Key, kept: Kept) {
+        self.0.lock().insert(key, kept);
+    }
+
+    /// Dooms the logs of purged topics, and those that an undeleted topic does not use.
+    pub(crate) fn on_notes(&self, image: &Image, own: BrokerId) {
+        let mut last = None;
+        for (key @ (id, _), kept) in self.0.lock().iter_mut() {
+            let (_, is_kept) = *last.insert(
+                last.filter(|(known, _)| known == id).unwrap_or_else(|| (*id, image.is_kept(*id))),
+            );
+            kept.is_doomed |= !is_kept && !image.was_complete(*key, own);
+        }
+    }
+
+    /// Dooms the topics in a directory that were deleted first, until the others take no more than `bytes_max`.
+    pub(crate) fn give_way(&self, directory: &Arc<DataDirectory>, bytes_max: u64) {
+        let mut all = self.0.lock();
+        let own = all
+            .values_mut()
+            .filter(|kept| Arc::ptr_eq(&kept.directory, directory) && !kept.is_doomed);
+        let mut newest = Vec::from_iter(own.filter(|kept| kept.offsets.bytes > 0));
+        newest.sort_by_key(|kept| std::cmp::Reverse(kept.deleted_ms));
+        let mut bytes = 0;
+        for topic in
+            newest.chunk_by_mut(|a, b| (a.deleted_ms, &a.topic) == (b.deleted_ms, &b.topic))
+        {
+            bytes += topic.iter().map(|kept| kept.offsets.bytes).sum::<u64>();
+            if bytes > bytes_max {
+                tracing::warn!(
+                    "the deleted topic {} gives up its space in {}",
+                    topic[0].topic,
+                    directory.shown_path()
+                );
+                topic.iter_mut().for_each(|kept| kept.is_doomed = true);
+            }
+        }
+    }
+
+    /// Removes the files of the doomed logs with `remove`.
+    pub(crate) fn remove_doomed(&self, node: &Node, remove: impl Fn(&DataDirectory, &Path)) {
+        let all = self.0.lock();
+        let doomed = Vec::from_iter(
+            all.iter().filter(|(_, kept)| kept.is_doomed).map(|(key, kept)| (*key, kept.clone())),
+        );
+        drop(all);
+        for (key, Kept { directory, path, topic, .. }) in doomed {
+            // After a crash, a half removed log must not count as kept.
+            let unique = Uuid::from_bytes(kalda_env::random_uuid_bytes(&*node.rng));
+            let aside = directory.storage.draft_dir(&TopicPartition::new(topic, key.1), unique);
+            let is_renamed = node.disk.rename(&path, &aside).is_ok();
+            // The removal reports a disk that has failed.
+            let _failed = node.disk.sync_dir(directory.path());
+            remove(&directory, if is_renamed { &aside } else { &path });
+            let _failed = node.disk.sync_dir(directory.path());
+            self.0.lock().extract_if(key..=key, |_, kept| kept.is_doomed).for_each(drop);
+        }
+    }
+
+    /// What this broker knows of the deleted topics whose names `is_shown` accepts.
+    pub(crate) fn report(&self, image: &Image, is_shown: impl Fn(&str) -> bool) -> Report {
+        let topics = image.kept_topics().filter(|(_, head)| is_shown(&head.name));
+        let topics =
+            topics.map(|(id, head)| (id.to_string(), (head, image.deleted_partitions(id))));
+        let mut report = Report { topics: topics.collect(), ..Report::default() };
+        for ((id, index), kept) in self.0.lock().iter().filter(|(_, kept)| is_shown(&kept.topic)) {
+            let logs = report.logs.entry(id.to_string()).or_default();
+            logs.extend((!kept.is_doomed).then_some((*index, kept.offsets)));
+        }
+        report
+    }
+}
+
+/// The offsets with which a log was kept. The file stays in a log that is back.
+pub(crate) fn offsets_in(directory: &DataDirectory, log: &Path) -> Option<KeptLog> {
+    let bytes = directory.storage.disk().read(&log.join(OFFSETS_FILE)).ok()?;
+    deleted::parse(str::from_utf8(&bytes).ok()?)
+}

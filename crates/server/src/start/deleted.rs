@@ -1,0 +1,181 @@
+//! Closes and keeps the logs of a deleted topic, and serves them again when it is back.
+//! See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kalda_env::Disk;
+use kalda_metadata::{Changes, Image, TopicChange, TopicImage};
+use kalda_model::{DirectoryId, Offset, TopicId, TopicPartition};
+use kalda_partitions::hosted::{Closed, HostedPartition};
+use kalda_partitions::{Claim, TopicSettings};
+use kalda_protocol::ErrorCode;
+use kalda_storage::checkpoint::read_partition_metadata;
+use kalda_storage::{Log, OpenOptions, PARTITION_METADATA, StorageError};
+use tokio::time::{Instant, sleep};
+
+use super::hosting::open_stray;
+use super::metadata_publisher::{OpenedLog, host, report_directory};
+use crate::node::checkpoints;
+use crate::node::opened::OpenedDirectory;
+use crate::replicas::kept::Kept;
+use crate::requests::broker::Broker;
+
+/// The metadata of all other partitions waits that long for a slow disk. A log that is still being flushed is not kept.
+const FLUSH_WAIT: Duration = Duration::from_secs(5);
+
+/// Ends the service of the logs that will be kept, and waits until they can be closed.
+pub(super) async fn await_flushes(broker: &Broker, image: &Image, changes: &Changes) {
+    let is_kept = |(id, change): &(&TopicId, &TopicChange)| {
+        matches!(change, TopicChange::Removed(_)) && image.is_kept(**id)
+    };
+    let kept = changes.topics.iter().filter(is_kept);
+    let kept = Vec::from_iter(kept.flat_map(|(id, _)| broker.replicas.partitions.of_topic(*id)));
+    kept.iter().for_each(|partition| partition.retire(ErrorCode::UnknownTopicOrPartition));
+    let deadline = Instant::now() + FLUSH_WAIT;
+    while kept.iter().any(|partition| partition.is_flushing()) && Instant::now() < deadline {
+        sleep(Duration::from_millis(2)).await;
+    }
+}
+
+/// Returns whether the log is kept. Otherwise the caller deletes it.
+pub(super) fn keep(broker: &Broker, image: &Image, partition: &Arc<HostedPartition>) -> bool {
+    let directory = partition.directory();
+    // A log of an earlier deletion can still wait for its removal.
+    if directory.storage.is_offline()
+        || !directory.room().allows(Claim::Delay)
+        || broker.replicas.kept.has((partition.topic_id, partition.index))
+    {
+        return false;
+    }
+    let name = TopicPartition::new(Arc::clone(&partition.topic), partition.index);
+    let Ok(Some(closed)) = partition.close_for_rename() else { return false };
+    partition.retire(ErrorCode::UnknownTopicOrPartition);
+    directory.remove(partition);
+    directory.note_outdated_names();
+    let kept = broker.replicas.kept.add((image, partition.topic_id), &directory, &name, closed);
+    kept.inspect_err(|error| tracing::warn!("the deleted {name} is not kept: {error}")).is_ok()
+}
+
+/// Finds the kept logs of a directory, and keeps those whose topics were deleted while the broker was down. It runs
+/// before the logs are opened.
+pub(super) fn on_start(
+    broker: &Broker,
+    image: &Image,
+    one: &OpenedDirectory,
+) -> Result<(), StorageError> {
+    let names = BTreeSet::from_iter(image.deletions().map(|(_, head)| head.name));
+    if names.is_empty() {
+        return Ok(());
+    }
+    let (directory, kept) = (&one.directory, &broker.replicas.kept);
+    let found = directory.storage.partitions()?;
+    found.deleted.into_iter().for_each(|path| kept.add_found(image, directory, path));
+    // A topic that is back can have been deleted under any of its names.
+    let has_no_topic = |name: &TopicPartition| image.topics.by_name(&name.topic).is_none();
+    for name in
+        found.present.iter().filter(|name| names.contains(&*name.topic) || has_no_topic(name))
+    {
+        let file =
+            broker.node.disk.read(&directory.storage.partition_dir(name).join(PARTITION_METADATA));
+        let id =
+            file.ok().and_then(|bytes| read_partition_metadata(str::from_utf8(&bytes).ok()?).ok());
+        let is_served =
+            |id: &TopicId| image.topics.by_id(*id).is_some_and(|topic| topic.name == name.topic);
+        let Some(id) = id.filter(|id| image.deletion(*id).is_some() && !is_served(id)) else {
+            continue;
+        };
+        if kept.has((id, name.partition)) {
+            continue;
+        }
+        let Some((mut log, report)) = open_stray(&broker.node, one, name)? else { continue };
+        let is_whole =
+            report.missing.is_none() && report.gaps.is_empty() && report.quarantined.is_empty();
+        if is_whole && !log.is_incomplete() && log.close_clean().is_ok() {
+            let high_watermark = one.high_watermarks.get(name).copied().unwrap_or(Offset::ZERO);
+            let closed = Closed::of(&log, high_watermark.min(log.log_end_offset()));
+            drop(log);
+            if let Err(error) = kept.add((image, id), directory, name, closed) {
+                tracing::warn!("the deleted {name} is not kept: {error}");
+            }
+        }
+    }
+    directory.note_outdated_names();
+    kept.on_notes(image, broker.node.id);
+    Ok(())
+}
+
+/// Serves the kept log of a partition that is back. Returns false if the broker must make a new log instead.
+pub(super) fn take_back(
+    broker: &Arc<Broker>,
+    image: &Image,
+    (topic, index): (&TopicImage, i32),
+    settings: &Arc<TopicSettings>,
+) -> bool {
+    let (key, own, registration) = ((topic.id, index), broker.node.id, &topic.partitions[&index]);
+    if !image.was_complete(key, own) {
+        return false;
+    }
+    if let Some(kept) = broker.replicas.kept.take(key) {
+        match reopen(broker, &kept, (topic, index), settings) {
+            Ok(opened) => {
+                let hosted =
+                    host(broker, &kept.directory, topic, index, opened, Arc::clone(settings));
+                hosted.queue_flush();
+                broker.replicas.partitions.insert(Arc::clone(&hosted));
+                report_directory(broker, &hosted, registration);
+                broker.replicas.fetchers.on_partitions_changed(&[hosted]);
+                return true;
+            }
+            Err(error) if error.is_passing() && broker.node.disk.exists(&kept.path) => {
+                broker.replicas.kept.put_back(key, kept);
+                broker.replicas.pending_logs.add(topic.id, index);
+                return true;
+            }
+            Err(error) => {
+                tracing::error!("the kept log of {}-{index} is not served: {error}", topic.name)
+            }
+        }
+    }
+    // An empty log must not count as the complete one. The controller elects another leader, as for a failed directory.
+    let is_trusted = registration.isr.contains(&own) || registration.elr.contains(&own);
+    let is_lacking = is_trusted && registration.directory_of(own) != DirectoryId::LOST_DIRECTORY;
+    if is_lacking {
+        broker.replicas.directory_assignments.add(topic.id, index, DirectoryId::LOST_DIRECTORY);
+    }
+    is_lacking
+}
+
+fn reopen(
+    broker: &Broker,
+    Kept { directory, path, offsets, .. }: &Kept,
+    (topic, index): (&TopicImage, i32),
+    settings: &TopicSettings,
+) -> Result<OpenedLog, StorageError> {
+    let name = TopicPartition::new(Arc::clone(&topic.name), index);
+    // The checkpoints may have the offsets of another topic with this name.
+    checkpoints::forget_deleted(directory)?;
+    directory.journal.forget((topic.id, index))?;
+    let options = OpenOptions {
+        clean_shutdown: true,
+        recovery_point: Offset(offsets.end),
+        log_start: Offset(offsets.start),
+        now_ms: broker.node.clock.wall_ms(),
+        is_synced: false,
+    };
+    let files = broker.replicas.open_files.of_partition();
+    let (disk, home) =
+        (Arc::clone(&files) as Arc<dyn Disk>, directory.storage.partition_dir(&name));
+    directory.storage.put_in_place(path, &name)?;
+    let opened =
+        Log::open(&disk, &home, Arc::clone(&settings.log), options).and_then(|(log, report)| {
+            let is_whole = log.log_end_offset().0 == offsets.end
+                && report.gaps.is_empty()
+                && log.belongs_to(topic.id);
+            if is_whole { Ok(log) } else { Err(StorageError::Poisoned { path: home.clone() }) }
+        });
+    // A later start must not take it for a log that was served.
+    let log = opened.inspect_err(|_| drop(broker.node.disk.rename(&home, path)))?;
+    Ok(OpenedLog { log, files, high_watermark: Offset(offsets.high_watermark) })
+}

@@ -1,0 +1,179 @@
+//! `kalda topic undelete`, `topic purge` and `topic list --deleted`.
+
+use kalda_client::admin::{Operation, ResourceKind};
+use kalda_client::{Admin, ErrorCode};
+use kalda_moves::deleted::{self, Deleted};
+use kalda_moves::denials::{self, Denials, Names};
+use serde_json::json;
+
+use crate::commands::args::{dry_run, flag, json, operand, option, yes};
+use crate::commands::restore::INCOMPLETE;
+use crate::commands::{Command, Request};
+use crate::failure::{Failure, Outcome};
+use crate::options::Format;
+use crate::output::complain;
+use crate::report::time;
+use crate::table::{cells, print_table};
+
+pub(super) fn undelete_command() -> Command {
+    Command::of_cluster("undelete", "Brings back a topic that was deleted within a day, with its records, settings and the offsets of its groups.", undelete)
+        .notes("`kalda topic list --deleted` shows these topics. It exits with 4 if the topic is not whole.")
+        .needs("Alter and Describe on the cluster, and Describe on the topic")
+        .example("topic undelete orders")
+        .args([
+            operand("TOPIC"),
+            option("as", "NAME", "Give it this name, for example because its own is taken."),
+            option("id", "ID", "The id of the topic, if several of that name were deleted."),
+            flag("partial", "Go on if the records of some partitions are gone. These begin empty."),
+            dry_run(),
+            json(),
+        ])
+}
+
+pub(super) fn purge_command() -> Command {
+    Command::of_cluster(
+        "purge",
+        "Frees the space of a deleted topic at once. It cannot be brought back afterwards.",
+        purge,
+    )
+    .needs("Delete on the topic")
+    .example("topic purge orders")
+    .args([
+        operand("TOPIC"),
+        option("id", "ID", "Only the deleted topic with this id."),
+        dry_run(),
+        yes(),
+        json(),
+    ])
+}
+
+pub(super) fn list(request: &Request) -> Outcome {
+    let all = request.connected(async |client| Ok(deleted::list(&client.admin()).await?))?;
+    let row = |topic: &Deleted| {
+        let (head, lacks) =
+            (&topic.head, Some(topic.lacks().join("; ")).filter(|lacks| !lacks.is_empty()));
+        let [deleted, until] = [head.deleted_ms, head.until_ms].map(time);
+        cells![
+            head.name,
+            topic.id.to_string(),
+            topic.partitions.len(),
+            topic.bytes(),
+            deleted,
+            until,
+            lacks
+        ]
+    };
+    let header = ["TOPIC", "ID", "PARTITIONS", "SIZE", "DELETED", "KEPT-UNTIL", "LACKS"];
+    print_table(Format::of(&request.parsed)?, &header, &Vec::from_iter(all.iter().map(row)))
+}
+
+/// The deleted topics that the request names. There is at least one.
+async fn named(request: &Request, admin: &Admin) -> Outcome<Vec<Deleted>> {
+    let (name, id) = (request.name(), request.parsed.value("id")?);
+    let mut all = deleted::list(admin).await?;
+    all.retain(|topic| topic.head.name == name && id.is_none_or(|id| id == topic.id.to_string()));
+    match all.is_empty() {
+        true => Err(Failure::Message(format!(
+            "The cluster keeps no such deleted topic {name}. `kalda topic list --deleted` shows those that it keeps."
+        ))),
+        false => Ok(all),
+    }
+}
+
+fn undelete(request: &Request) -> Outcome {
+    let (parsed, old) = (&request.parsed, request.name());
+    let name = parsed.value("as")?.unwrap_or(old);
+    let topic = request.connected(async |client| {
+        let admin = client.admin();
+        let topic = match <[Deleted; 1]>::try_from(named(request, &admin).await?) {
+            Ok([topic]) => topic,
+            Err(all) => {
+                let line = |topic: &Deleted| format!("\n  --id={}  deleted at {}, {} bytes", topic.id, time(topic.head.deleted_ms), topic.bytes());
+                return Err(Failure::Message(format!("Several topics {old} were deleted. Choose one:{}", String::from_iter(all.iter().map(line)))));
+            }
+        };
+        match topic.check(&admin, name).await {
+            Err(error) if error.has_code(ErrorCode::TopicAlreadyExists) => {
+                return Err(Failure::Message(format!(
+                    "There is another topic {name}, which a client may have created. Add --as NAME to bring the deleted one back beside it."
+                )));
+            }
+            checked => checked?,
+        }
+        if !topic.lacks().is_empty() && !parsed.has("partial") {
+            return Err(Failure::Message(format!(
+                "{old} cannot be brought back whole: {}. With --partial, these partitions begin empty.",
+                topic.lacks().join("; ")
+            )));
+        }
+        let denials = protection(&admin, Names { original: old, copy: name }).await?;
+        if !request.is_dry_run() {
+            denials.create(&admin, &|note| complain!("{note}")).await?;
+            topic.undelete(&admin, name).await?;
+        }
+        Ok(topic)
+    })?;
+    let open = topic.open_transactions().into_iter().map(|(index, offset)| {
+        format!("partition {index}: the outcome of the transaction from offset {offset} is unknown. If it has ended since the deletion, `kalda doctor` shows it as hanging")
+    });
+    let lacks = Vec::from_iter(topic.lacks().into_iter().chain(open));
+    let what = if name == old { format!("topic {old}") } else { format!("topic {old} as {name}") };
+    request.report(
+        ["Undeleted", "undelete"],
+        &what,
+        json!({ "topic": name, "id": topic.id.to_string(), "lacks": lacks }),
+    )?;
+    lacks.iter().for_each(|lack| complain!("Not whole: {lack}."));
+    if lacks.is_empty() { Ok(()) } else { Err(Failure::Code(INCOMPLETE)) }
+}
+
+/// Under another name, the records must have no new readers.
+async fn protection(admin: &Admin, names: Names<'_>) -> Outcome<Denials> {
+    if names.original == names.copy {
+        return Ok(Denials::default());
+    }
+    // Alter on the cluster includes Describe.
+    let acls = denials::visible_acls(admin).await?.unwrap_or_default();
+    let readers = Vec::from_iter(denials::new_readers(&acls, names));
+    if !readers.is_empty() {
+        return Err(Failure::Message(format!(
+            "{} may read {}, and not {}. Choose another name.",
+            readers.join(", "),
+            names.copy,
+            names.original
+        )));
+    }
+    Ok(Denials::plan(admin, &acls, &[names]).await?)
+}
+
+fn purge(request: &Request) -> Outcome {
+    let name = request.name();
+    request.connected(async |client| {
+        let admin = client.admin();
+        let all = named(request, &admin).await?;
+        request.check_right(&admin, Operation::Delete, (ResourceKind::Topic, name)).await?;
+        request.confirm(&format!("Purge the deleted topic {name} for good"))?;
+        let is_complete = request.is_dry_run() || purge_all(&admin, &all).await?;
+        request.report(
+            ["Purged", "purge"],
+            &format!("deleted topic {name}"),
+            json!({ "topic": name }),
+        )?;
+        if is_complete { Ok(()) } else { Err(Failure::Code(INCOMPLETE)) }
+    })
+}
+
+/// Returns whether all brokers have removed their logs, and names the others.
+pub(super) async fn purge_all(admin: &Admin, all: &[Deleted]) -> Outcome<bool> {
+    let mut is_complete = true;
+    for topic in all {
+        for broker in topic.purge(admin).await? {
+            complain!(
+                "Broker {broker} has not confirmed that the deleted {} is gone. It removes its logs when it runs.",
+                topic.head.name
+            );
+            is_complete = false;
+        }
+    }
+    Ok(is_complete)
+}
