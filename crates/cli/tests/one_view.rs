@@ -120,7 +120,9 @@ impl Cluster {
     fn log_in(&self) -> Option<String> {
         let mut console = TcpStream::connect(("127.0.0.1", self.consoles[&1])).ok()?;
         let (login, mut response) = (r#"{"user":"admin","password":"secret"}"#, String::new());
-        let head = "POST /api/login HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/json";
+        let host = console.peer_addr().ok()?;
+        let head =
+            format!("POST /api/login HTTP/1.0\r\nHost: {host}\r\nContent-Type: application/json");
         write!(console, "{head}\r\nContent-Length: {}\r\n\r\n{login}", login.len()).ok()?;
         console.read_to_string(&mut response).ok()?;
         Some(response.split_once("set-cookie: ")?.1.split_once(';')?.0.to_owned())

@@ -128,7 +128,10 @@ async fn a_deleted_topic_is_invisible_and_comes_back_with_its_offsets_settings_a
     assert_eq!(shell.call("produce t -p 1", "a\nb\nc\nd\n").0, 0);
     shell.ok("topic trim t:1 --before 1");
     shell.ok("group seek g --new -t t:1 --to 3");
-    shell.ok("topics --delete --topic t");
+    shell.ok(&format!(
+        "topics --delete --topic t --bootstrap-server {}",
+        shell.broker.bootstrap_servers()
+    ));
     assert!(!shell.ok("topic list --json").contains("\"t\""));
     let admin = shell.broker.client().build().unwrap().admin();
     assert!(admin.list_group_offsets("g").await.unwrap().is_empty());
@@ -180,7 +183,7 @@ async fn a_purge_an_erasure_and_the_end_of_its_time_make_a_deletion_final() {
         assert!(!has_bytes(topic), "{topic}");
         shell.refuses(&format!("topic undelete {topic}"), "keeps no such");
     }
-    shell.ok("configs --alter --entity-type brokers --entity-default --add-config deleted.topic.retention.ms=1");
+    shell.ok("broker alter --all -c deleted.topic.retention.ms=1");
     shell.ok("topic create late");
     assert_eq!(shell.call("produce late", "a\n").0, 0);
     shell.ok("topic delete late");
@@ -201,13 +204,11 @@ async fn an_undeletion_names_what_is_gone_and_gives_nobody_a_right() {
             0
         );
     }
-    for topic in ["salaries", "public", "pay"] {
-        shell.ok(&format!(
-            "acls --add --allow-principal User:ANONYMOUS --operation All --topic {topic}"
-        ));
-    }
-    shell.ok("acls --add --deny-principal User:analyst --operation Read --topic salaries");
-    shell.ok("acls --add --allow-principal User:intern --operation Read --topic public");
+    let acls = |shell: &Shell, words: &str| {
+        shell.ok(&format!("acls --bootstrap-server {} {words}", shell.broker.bootstrap_servers()))
+    };
+    acls(&shell, "--add --deny-principal User:analyst --operation Read --topic salaries");
+    acls(&shell, "--add --allow-principal User:intern --operation Read --topic public");
     shell.ok("topic delete salaries");
     shell.broker.stop().await;
     let entries = std::fs::read_dir(shell.broker.directory().join("data"))
@@ -220,5 +221,5 @@ async fn an_undeletion_names_what_is_gone_and_gives_nobody_a_right() {
     shell.refuses("topic undelete salaries --partial --as public", "User:intern may read public");
     assert_eq!(shell.call("topic undelete salaries --partial --as pay", "").0, 4);
     assert_eq!(shell.ok("consume pay -e -q"), "1");
-    shell.shows("acls --list --topic pay", "User:analyst");
+    assert!(acls(&shell, "--list --topic pay").contains("User:analyst"));
 }

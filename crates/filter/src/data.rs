@@ -7,6 +7,7 @@ use kalda_records::RecordView;
 use kalda_schemas::{Absence, Catalog, Framed, LIKELY_IDS, Schema, SchemaId, Side};
 
 use crate::java;
+use crate::json_term::JsonTerm;
 use crate::named::Named;
 
 /// A record, wherever it was read.
@@ -65,6 +66,34 @@ enum Form<'a> {
     Lacking(NoSchema),
 }
 
+fn framed<'a>(record: &'a impl Record, side: Side, bytes: &'a [u8]) -> Option<Framed<'a>> {
+    let header = record.header_pairs().filter(|(name, _)| *name == side.header()).last();
+    Framed::read(bytes, header.map(|(_, value)| value))
+}
+
+/// Whether a look at one field shows that the term does not apply. That saves decoding most records of a search.
+pub(crate) fn rules_out(
+    record: &impl Record,
+    side: Side,
+    term: &JsonTerm,
+    catalog: &dyn Catalog,
+) -> Option<bool> {
+    let bytes = record.data(side).filter(|_| !term.path.is_root())?;
+    match framed(record, side, bytes) {
+        None => Some(!term.may_match(str::from_utf8(bytes).ok()?)),
+        // Only the whole text shows whether this is JSON.
+        Some(Framed { data: [b'{' | b'[', ..], .. }) => None,
+        Some(Framed { id, position, data }) => {
+            let field = catalog.find(id, side).ok()?.show_field(
+                position,
+                data,
+                term.path.first_field()?,
+            )?;
+            Some(!term.may_match(&field))
+        }
+    }
+}
+
 impl<'a> Data<'a> {
     pub(crate) fn of(
         record: &'a impl Record,
@@ -74,8 +103,7 @@ impl<'a> Data<'a> {
     ) -> Option<Self> {
         let bytes = record.data(side)?;
         let mut data = Self { bytes, form: Form::Plain, schema: None, json_bytes_max };
-        let header = record.header_pairs().filter(|(name, _)| *name == side.header()).last();
-        let Some(framed) = Framed::read(bytes, header.map(|(_, value)| value)) else {
+        let Some(framed) = framed(record, side, bytes) else {
             return Some(data);
         };
         // An object or an array of JSON Schema needs no registry. Avro and Protobuf read `{` and `[` as negative.

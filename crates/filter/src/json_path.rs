@@ -1,10 +1,13 @@
 //! Paths into JSON values, such as `$.customer.tags[0]`. `[*]` is any element.
 
-use kalda_json::{Step, Value};
+use kalda_json::{Json, Sieve, Step};
 
 /// A parsed path.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct JsonPath(Vec<Step>);
+#[derive(Clone, Debug)]
+pub(crate) struct JsonPath {
+    steps: Vec<Step>,
+    sieve: Option<Sieve>,
+}
 
 impl JsonPath {
     /// Parses what follows the `$`.
@@ -35,16 +38,26 @@ impl JsonPath {
             });
             rest = &after[end..];
         }
-        Ok(Self(steps))
+        Ok(Self { sieve: Sieve::of(&steps), steps })
     }
 
     pub(crate) fn is_root(&self) -> bool {
-        self.0.is_empty()
+        self.steps.is_empty()
+    }
+
+    /// The field of the outermost object in which the path begins.
+    pub(crate) fn first_field(&self) -> Option<&str> {
+        if let Step::Field(name) = self.steps.first()? { Some(name) } else { None }
     }
 
     /// Whether a value at this path satisfies `test`. `None` if the text is no JSON.
-    pub(crate) fn any(&self, json: &str, test: &dyn Fn(&Value) -> bool) -> Option<bool> {
-        kalda_json::any_at(json, &self.0, test).ok()
+    pub(crate) fn any(&self, json: &str, test: &dyn Fn(&Json<'_>) -> bool) -> Option<bool> {
+        kalda_json::any_at(json, &self.steps, test).ok()
+    }
+
+    /// False only if [`Self::any`] is not true. It is much quicker.
+    pub(crate) fn may_pass(&self, json: &str, test: &dyn Fn(&Json<'_>) -> bool) -> bool {
+        self.sieve.as_ref().is_none_or(|sieve| sieve.may_pass(json, test))
     }
 }
 

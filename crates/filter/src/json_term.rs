@@ -2,7 +2,7 @@
 //!
 //! The term decides the type: `7` is a number, and `"7"` is a text. Rights can depend on the difference.
 
-use kalda_json::{Decimal, Value};
+use kalda_json::{Decimal, Json, Value};
 
 use crate::Word;
 use crate::json_path::JsonPath;
@@ -10,7 +10,7 @@ use crate::json_path::JsonPath;
 /// A path, and what a value there must be.
 #[derive(Clone, Debug)]
 pub(crate) struct JsonTerm {
-    path: JsonPath,
+    pub(crate) path: Box<JsonPath>,
     comparison: Comparison,
     wanted: Wanted,
 }
@@ -57,7 +57,7 @@ impl JsonTerm {
     pub(crate) fn parse(word: &Word, text: &str) -> Result<Self, String> {
         let operator = text.find(['=', '!', '~', '<', '>']).unwrap_or(text.len());
         let (path, rest) = text.split_at(operator);
-        let path = JsonPath::parse(path)?;
+        let path = Box::new(JsonPath::parse(path)?);
         if rest.is_empty() {
             let wanted = Wanted::Json(Value::Null);
             return Ok(Self { path, comparison: Comparison::Exists, wanted });
@@ -86,6 +86,11 @@ impl JsonTerm {
     pub(crate) fn matches(&self, json: &str) -> Option<bool> {
         self.path.any(json, &|found| self.comparison.applies(found, &self.wanted))
     }
+
+    /// False only if [`Self::matches`] is not true.
+    pub(crate) fn may_match(&self, json: &str) -> bool {
+        self.path.may_pass(json, &|found| self.comparison.applies(found, &self.wanted))
+    }
 }
 
 impl Wanted {
@@ -101,17 +106,19 @@ impl Wanted {
 }
 
 impl Comparison {
-    fn applies(self, found: &Value, wanted: &Wanted) -> bool {
+    fn applies(self, found: &Json<'_>, wanted: &Wanted) -> bool {
         let order = match (self, wanted, found) {
             (Self::Exists, ..) => return true,
-            (Self::Contains, Wanted::Text(part) | Wanted::Part(part), Value::String(text)) => {
+            (Self::Contains, Wanted::Text(part) | Wanted::Part(part), Json::String(text)) => {
                 return text.to_lowercase().contains(part);
             }
             (_, Wanted::Part(part), _) => return found.to_string().to_lowercase().contains(part),
-            (_, Wanted::Number(wanted), Value::Number(found)) => found.decimal().cmp(wanted),
+            (_, Wanted::Number(wanted), Json::Number(found)) => found.decimal().cmp(wanted),
             (_, Wanted::Number(_), _) => return false,
-            (_, Wanted::Text(wanted), Value::String(found)) => found.cmp(wanted),
-            (_, Wanted::Json(wanted), _) if wanted == found => return self == Self::Equals,
+            (_, Wanted::Text(wanted), Json::String(found)) => (**found).cmp(wanted),
+            (_, Wanted::Json(wanted), _) if *wanted == Value::from(found.clone()) => {
+                return self == Self::Equals;
+            }
             _ => return self == Self::Differs,
         };
         match self {

@@ -4,7 +4,7 @@ use std::cell::LazyCell;
 
 use kalda_schemas::{Catalog, Side};
 
-use crate::data::{Data, NoSchema, Record};
+use crate::data::{Data, NoSchema, Record, rules_out};
 use crate::term::{Term, Test};
 use crate::words::joined;
 use crate::{Word, mistakes, words};
@@ -74,6 +74,15 @@ impl Query {
         catalog: &dyn Catalog,
         counts: impl Fn(&Term) -> bool,
     ) -> Result<bool, NoSchema> {
+        let is_ruled_out = |term: &Term| match &term.test {
+            Test::Json(side, json) if !term.is_excluded => {
+                rules_out(record, *side, json, catalog) == Some(true)
+            }
+            _ => false,
+        };
+        if self.terms.iter().any(|term| counts(term) && is_ruled_out(term)) {
+            return Ok(false);
+        }
         let bytes_max =
             if self.purpose == Purpose::Search { usize::MAX } else { VIEW_JSON_BYTES_MAX };
         // Decoded once, and only if a term needs it.

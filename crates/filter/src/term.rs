@@ -2,6 +2,7 @@
 
 use kalda_json::Decimal;
 use kalda_schemas::Side;
+use memchr::memmem::Finder;
 use regex::bytes::{Regex, RegexBuilder};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -34,7 +35,14 @@ pub(crate) enum Text {
     Equals(Named),
     Begins(String),
     /// In any case.
-    Contains(Regex),
+    Contains(String, Part),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Part {
+    /// In lower case. Searching a copy in lower case is several times as fast as a regular expression.
+    Ascii(Box<Finder<'static>>),
+    Unicode(Regex),
 }
 
 impl Term {
@@ -119,8 +127,13 @@ impl Text {
     }
 
     fn containing(text: &str) -> Result<Self, String> {
-        let regex = RegexBuilder::new(&regex::escape(text)).case_insensitive(true).build();
-        regex.map(Self::Contains).map_err(|error| error.to_string())
+        let part = if text.is_ascii() {
+            Part::Ascii(Box::new(Finder::new(&text.to_ascii_lowercase()).into_owned()))
+        } else {
+            let regex = RegexBuilder::new(&regex::escape(text)).case_insensitive(true).build();
+            Part::Unicode(regex.map_err(|error| error.to_string())?)
+        };
+        Ok(Self::Contains(text.to_owned(), part))
     }
 
     pub(crate) fn matches(&self, bytes: &[u8]) -> bool {
@@ -128,7 +141,10 @@ impl Text {
             Self::Any => true,
             Self::Equals(named) => named.text().is_some_and(|text| bytes == text.as_bytes()),
             Self::Begins(text) => bytes.starts_with(text.as_bytes()),
-            Self::Contains(part) => part.is_match(bytes),
+            Self::Contains(_, part) => match part {
+                Part::Ascii(finder) => finder.find(&bytes.to_ascii_lowercase()).is_some(),
+                Part::Unicode(regex) => regex.is_match(bytes),
+            },
         }
     }
 
@@ -136,8 +152,7 @@ impl Text {
         let wanted = match self {
             Self::Any => "",
             Self::Equals(named) => named.text().unwrap_or_default(),
-            Self::Begins(text) => text,
-            Self::Contains(part) => part.as_str(),
+            Self::Begins(text) | Self::Contains(text, _) => text,
         };
         let is_long =
             |number: i64| data.is_long(number) && self.matches(number.to_string().as_bytes());

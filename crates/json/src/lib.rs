@@ -3,15 +3,19 @@
 //! The values of `serde_json` turn long numbers into doubles. Its feature `arbitrary_precision` would apply to the whole
 //! program, and changes how `serde` reads numbers in `flatten` and `untagged`.
 
+mod borrowed;
 mod decimal;
 mod number;
 mod parse;
+mod sieve;
 mod value;
 
 #[cfg(test)]
 mod tests;
 
+pub use borrowed::{Json, Object};
 pub use decimal::Decimal;
 pub use number::{Number, Spelling, has_doubles, respell};
-pub use parse::{Error, Step, any_at, is_valid, parse};
+pub use parse::{Error, Step, any_at, borrow, is_valid, parse};
+pub use sieve::Sieve;
 pub use value::{Map, Value};

@@ -6,42 +6,35 @@ use std::ops::Range;
 use crate::Decimal;
 
 /// A number as it was written. Numbers with the same value are equal.
+///
+/// Its text has the syntax of JSON, and a [valid exponent](has_valid_exponent).
 #[derive(Clone, Debug)]
-pub struct Number(Box<str>);
+pub struct Number<T = Box<str>>(pub(crate) T);
 
-impl Number {
-    /// `digits` have the syntax of JSON, and a [valid exponent](Self::has_valid_exponent).
-    pub(crate) fn of_checked(digits: &[u8]) -> Self {
-        Self(String::from_utf8_lossy(digits).into())
-    }
+/// Whether the exponent, if there is one, fits into 32 bits.
+#[inline]
+pub(crate) fn has_valid_exponent(digits: &str) -> bool {
+    digits.len() < "1e2147483648".len()
+        || digits.split_once(['e', 'E']).is_none_or(|(_, exponent)| exponent.parse::<i32>().is_ok())
+}
 
-    /// Whether the exponent, if there is one, fits into 32 bits.
-    pub(crate) fn has_valid_exponent(digits: &[u8]) -> bool {
-        let exponent =
-            digits.iter().position(|byte| matches!(byte, b'e' | b'E')).map(|at| &digits[at + 1..]);
-        exponent.is_none_or(|exponent| String::from_utf8_lossy(exponent).parse::<i32>().is_ok())
-    }
-
-    pub(crate) fn of_integer(number: i128) -> Self {
-        Self(number.to_string().into())
-    }
-
+impl<T: AsRef<str>> Number<T> {
     /// Its text.
     #[must_use]
     pub fn as_str(&self) -> &str {
-        &self.0
+        self.0.as_ref()
     }
 
     /// Its value.
     #[must_use]
     pub fn decimal(&self) -> Decimal {
-        Decimal::parse(&self.0).expect("each constructor checks the text")
+        Decimal::parse(self.as_str()).expect("each constructor checks the text")
     }
 
     /// Whether it is written as an integer, and fits into 64 bits with or without a sign.
     #[must_use]
     pub fn is_plain_integer(&self) -> bool {
-        is_plain_integer(&self.0)
+        is_plain_integer(self.as_str())
     }
 }
 

@@ -1,11 +1,13 @@
-//! Reads JSON text: as a whole [`Value`], or only at one path. `jiter` checks the syntax, and lends the text.
+//! Reads JSON text: as a whole, or only at one path. `jiter` checks the syntax, and lends the text.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
 use jiter::{Jiter, JiterError, JiterErrorType, JsonErrorType, Peek};
 
-use crate::{Map, Number, Value};
+use crate::number::has_valid_exponent;
+use crate::{Json, Number, Object, Value};
 
 /// Arrays and objects can be nested less deep than this.
 const DEPTH_END: usize = 128;
@@ -33,7 +35,23 @@ pub enum Step {
 /// # Errors
 /// The text is no JSON, or has 128 levels.
 pub fn parse(text: &str) -> Result<Value, Error> {
+    borrow(text).map(Value::from)
+}
+
+/// Reads one value, and copies only the strings that have escapes.
+///
+/// # Errors
+/// As [`parse`].
+pub fn borrow(text: &str) -> Result<Json<'_>, Error> {
     read(text, |parser, first| parser.value(first, 0))
+}
+
+/// The number, string, flag or null with which the text begins.
+pub(crate) fn first_scalar(text: &str) -> Option<Json<'_>> {
+    let mut parser = Parser(Jiter::new(text.as_bytes()), text);
+    let first =
+        parser.0.peek().ok().filter(|first| !matches!(*first, Peek::Array | Peek::Object))?;
+    parser.value(first, 0).ok()
 }
 
 /// Whether [`parse`] accepts the text. It builds nothing.
@@ -46,12 +64,15 @@ pub fn is_valid(text: &str) -> bool {
 ///
 /// # Errors
 /// As [`parse`].
-pub fn any_at(text: &str, path: &[Step], test: &dyn Fn(&Value) -> bool) -> Result<bool, Error> {
+pub fn any_at(text: &str, path: &[Step], test: &dyn Fn(&Json<'_>) -> bool) -> Result<bool, Error> {
     read(text, |parser, first| parser.any(first, 0, path, test))
 }
 
-fn read<T>(text: &str, whole: impl FnOnce(&mut Parser<'_>, Peek) -> Parsed<T>) -> Result<T, Error> {
-    let mut parser = Parser(Jiter::new(text.as_bytes()));
+fn read<'a, T>(
+    text: &'a str,
+    whole: impl FnOnce(&mut Parser<'a>, Peek) -> Parsed<T>,
+) -> Result<T, Error> {
+    let mut parser = Parser(Jiter::new(text.as_bytes()), text);
     let read = parser.0.peek().and_then(|first| whole(&mut parser, first));
     read.and_then(|value| parser.0.finish().map(|()| value)).map_err(|error| Error {
         text: error.description(&parser.0),
@@ -63,29 +84,42 @@ fn read<T>(text: &str, whole: impl FnOnce(&mut Parser<'_>, Peek) -> Parsed<T>) -
 type Parsed<T> = Result<T, JiterError>;
 
 /// Each method reads the value that begins with `first`, inside of `depth` others.
-struct Parser<'a>(Jiter<'a>);
+struct Parser<'a>(Jiter<'a>, &'a str);
 
-impl Parser<'_> {
-    fn value(&mut self, first: Peek, depth: usize) -> Parsed<Value> {
+/// `jiter` returns a part of the text, unless it had to replace escapes.
+#[inline]
+fn lend<'a>(text: &'a str, string: &str) -> Cow<'a, str> {
+    let start = string.as_ptr().addr().wrapping_sub(text.as_ptr().addr());
+    let part = text.get(start..).and_then(|rest| rest.get(..string.len()));
+    part.map_or_else(|| string.to_owned().into(), Cow::Borrowed)
+}
+
+impl<'a> Parser<'a> {
+    fn value(&mut self, first: Peek, depth: usize) -> Parsed<Json<'a>> {
+        let text = self.1;
         Ok(match first {
-            Peek::Null => self.0.known_null().map(|()| Value::Null)?,
-            Peek::True | Peek::False => self.0.known_bool(first)?.into(),
-            Peek::String => self.0.known_str()?.into(),
+            Peek::Null => self.0.known_null().map(|()| Json::Null)?,
+            Peek::True | Peek::False => Json::Bool(self.0.known_bool(first)?),
+            Peek::String => Json::String(lend(text, self.0.known_str()?)),
             Peek::Array => {
                 let mut all = Vec::new();
                 self.elements(depth, |parser, first| {
                     parser.value(first, depth + 1).map(|one| all.push(one))
                 })?;
-                Value::Array(all)
+                Json::Array(all)
             }
             Peek::Object => {
-                let mut all = Map::default();
-                self.properties(depth, str::to_owned, |parser, name, first| {
-                    parser.value(first, depth + 1).map(|one| _ = all.insert(name, one))
-                })?;
-                all.into()
+                let mut all = Object::default();
+                self.properties(
+                    depth,
+                    |name| lend(text, name),
+                    |parser, name, first| {
+                        parser.value(first, depth + 1).map(|one| all.insert(name, one))
+                    },
+                )?;
+                Json::Object(all)
             }
-            _ => Value::Number(Number::of_checked(self.number(first)?)),
+            _ => Json::Number(Number(self.number(first)?.into())),
         })
     }
 
@@ -107,7 +141,7 @@ impl Parser<'_> {
         first: Peek,
         depth: usize,
         path: &[Step],
-        test: &dyn Fn(&Value) -> bool,
+        test: &dyn Fn(&Json<'_>) -> bool,
     ) -> Parsed<bool> {
         let Some((step, rest)) = path.split_first() else {
             return self.value(first, depth).map(|value| test(&value));
@@ -194,10 +228,10 @@ impl Parser<'_> {
         }
     }
 
-    fn number(&mut self, first: Peek) -> Parsed<&[u8]> {
+    fn number(&mut self, first: Peek) -> Parsed<&'a str> {
         let at = self.0.current_index();
-        let digits = self.0.known_number_bytes(first)?;
-        if Number::has_valid_exponent(digits) {
+        let digits = &self.1[at..at + self.0.known_number_bytes(first)?.len()];
+        if has_valid_exponent(digits) {
             Ok(digits)
         } else {
             Err(failure(JsonErrorType::NumberOutOfRange, at))

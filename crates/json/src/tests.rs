@@ -5,8 +5,8 @@ use std::fmt;
 use proptest::prelude::*;
 use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
-use crate::number::{positions, replace};
-use crate::{Map, Number, Spelling, Step, Value, any_at, is_valid, parse, respell};
+use crate::number::{has_valid_exponent, positions, replace};
+use crate::{Json, Map, Number, Sieve, Spelling, Step, Value, any_at, is_valid, parse, respell};
 
 /// `serde_json` checks the text and limits its nesting. Each time it reports a number, the next one of the text is taken.
 fn plain(text: &str) -> Result<Value, serde_json::Error> {
@@ -29,11 +29,9 @@ struct Builder<'a, 'text>(&'a mut dyn Iterator<Item = &'text str>);
 
 impl Builder<'_, '_> {
     fn number<E: de::Error>(self) -> Result<Value, E> {
-        let number =
-            self.0.next().map(str::as_bytes).filter(|digits| Number::has_valid_exponent(digits));
+        let number = self.0.next().filter(|digits| has_valid_exponent(digits));
         number
-            .map(Number::of_checked)
-            .map(Value::Number)
+            .map(|digits| Value::Number(Number(digits.into())))
             .ok_or_else(|| E::custom("number out of range"))
     }
 }
@@ -156,9 +154,27 @@ proptest! {
         prop_assert_eq!(is_valid(&text), tree.is_some());
         let one = Value::from(1);
         for test in [&(|value: &Value| *value == one) as &dyn Fn(&Value) -> bool, &|value| *value == "a", &|_| true] {
-            prop_assert_eq!(any_at(&text, &steps, test).ok(), tree.as_ref().map(|tree| plain_any(&steps, tree, test)));
+            let passes = tree.as_ref().map(|tree| plain_any(&steps, tree, test));
+            let test = &|json: &Json<'_>| test(&json.clone().into());
+            prop_assert_eq!(any_at(&text, &steps, test).ok(), passes);
+            prop_assert!(passes != Some(true) || Sieve::of(&steps).is_none_or(|sieve| sieve.may_pass(&text, test)));
         }
     }
+}
+
+#[test]
+fn a_repeated_name_counts_once_in_a_large_object() {
+    let properties = Vec::from_iter((0..100).map(|at| format!(r#""n{}":{at}"#, at % 70)));
+    let text = format!("{{{}}}", properties.join(","));
+    assert_eq!(crate::borrow(&text).unwrap().to_string(), plain(&text).unwrap().to_string());
+}
+
+#[test]
+fn the_sieve_rules_out_a_text_without_a_fitting_value() {
+    let sieve = Sieve::of(&[Step::Field("a".to_owned())]).unwrap();
+    let texts = [r#"{"a" : 1}"#, r#"{"\u0061":1}"#, r#"{"a":2,"b":1}"#, r#"["a",1]"#];
+    let verdicts = texts.map(|text| sieve.may_pass(text, &|json| json.to() == Some(1)));
+    assert_eq!(verdicts, [true, true, false, false]);
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! The tree of a document. Its methods have the names and meanings of those in `serde_json`.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::ops::{Index, IndexMut};
 use std::str::FromStr;
 
-use crate::Number;
+use crate::{Json, Number};
 
 /// The properties of an object, in their order. The order does not count for equality.
 pub type Map = indexmap::IndexMap<String, Value, ahash::RandomState>;
@@ -134,28 +134,7 @@ impl Value {
 /// Without white space.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let quoted = |text: &str| serde_json::to_string(text).map_err(|_| fmt::Error);
-        let comma = |at| if at == 0 { "" } else { "," };
-        match self {
-            Self::Null => f.write_str("null"),
-            Self::Bool(flag) => write!(f, "{flag}"),
-            Self::Number(number) => number.fmt(f),
-            Self::String(text) => f.write_str(&quoted(text)?),
-            Self::Array(all) => {
-                f.write_char('[')?;
-                for (at, value) in all.iter().enumerate() {
-                    write!(f, "{}{value}", comma(at))?;
-                }
-                f.write_char(']')
-            }
-            Self::Object(all) => {
-                f.write_char('{')?;
-                for (at, (name, value)) in all.iter().enumerate() {
-                    write!(f, "{}{}:{value}", comma(at), quoted(name)?)?;
-                }
-                f.write_char('}')
-            }
-        }
+        Json::from(self).fmt(f)
     }
 }
 
@@ -199,7 +178,7 @@ impl From<bool> for Value {
 
 impl From<i64> for Value {
     fn from(number: i64) -> Self {
-        Self::Number(Number::of_integer(number.into()))
+        Json::from(number).into()
     }
 }
 

@@ -138,8 +138,12 @@ fn write_plain(schema: &Value, value: &Value, out: &mut Vec<u8>) -> Result<(), S
     match (kind(schema), value) {
         ("boolean", Value::Bool(flag)) => out.push((*flag).into()),
         ("int8" | "int16" | "int32" | "int64", _) => write_long(value.to().ok_or_else(wrong)?, out),
-        ("float", _) => out.extend(json::to_float::<f32>(value).ok_or_else(wrong)?.to_le_bytes()),
-        ("double", _) => out.extend(json::to_float::<f64>(value).ok_or_else(wrong)?.to_le_bytes()),
+        ("float", _) => {
+            out.extend(json::to_float::<f32>(&value.into()).ok_or_else(wrong)?.to_le_bytes())
+        }
+        ("double", _) => {
+            out.extend(json::to_float::<f64>(&value.into()).ok_or_else(wrong)?.to_le_bytes())
+        }
         ("string", Value::String(text)) => write_bytes(text.as_bytes(), out),
         ("bytes", Value::String(text)) => {
             write_bytes(&STANDARD.decode(text).map_err(|_| wrong())?, out);

@@ -1,17 +1,23 @@
 //! Single values as JSON, in both directions.
 
 use std::fmt::Display;
+use std::io::Write as _;
 use std::str::FromStr;
 
-use kalda_json::{Decimal, Value};
+use kalda_json::{Decimal, Json, Object, Value};
 
 use crate::limits;
 
 /// How much of a name or a value is quoted in an error.
 const QUOTED_CHARS_MAX: usize = 80;
+const IN_MEMORY: &str = "a vector takes all bytes";
 
 pub(crate) fn parse(text: &str) -> Result<Value, String> {
-    kalda_json::parse(text).map_err(|error| match error.is_too_deep() {
+    borrow(text).map(Value::from)
+}
+
+pub(crate) fn borrow(text: &str) -> Result<Json<'_>, String> {
+    kalda_json::borrow(text).map_err(|error| match error.is_too_deep() {
         true => limits::exceeded(limits::DEPTH_MAX, "levels of nesting"),
         false => format!("invalid JSON: {error}"),
     })
@@ -23,10 +29,20 @@ pub(crate) fn shortened(text: &str) -> &str {
 
 /// The error for a value of the wrong kind.
 pub(crate) fn expected(wanted: &str, found: &Value) -> String {
+    let outside = match found {
+        Value::Array(_) => Json::Array(Vec::new()),
+        Value::Object(_) => Json::Object(Object::default()),
+        scalar => scalar.into(),
+    };
+    mismatch(wanted, &outside)
+}
+
+/// The same for data.
+pub(crate) fn mismatch(wanted: &str, found: &Json<'_>) -> String {
     let found = match found {
-        Value::Array(_) => "an array".to_owned(),
-        Value::Object(_) => "an object".to_owned(),
-        Value::String(text) => format!("{:?}", shortened(text)),
+        Json::Array(_) => "an array".to_owned(),
+        Json::Object(_) => "an object".to_owned(),
+        Json::String(text) => format!("{:?}", shortened(text)),
         other => shortened(&other.to_string()).to_owned(),
     };
     format!("expected {wanted}, found {found}")
@@ -42,12 +58,68 @@ pub(crate) fn elements(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// A text in quotation marks. Bytes that are no text become hexadecimal digits.
-pub(crate) fn text(bytes: &[u8]) -> String {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => Value::from(text).to_string(),
-        Err(_) => hexadecimal(bytes),
+/// JSON text that is being written.
+#[derive(Default)]
+pub(crate) struct Output(pub(crate) Vec<u8>);
+
+impl Output {
+    /// With room for the JSON of a usual record.
+    pub(crate) fn for_data(data: &[u8]) -> Self {
+        Self(Vec::with_capacity((3 * data.len()).min(1_000)))
     }
+
+    #[inline]
+    pub(crate) fn raw(&mut self, json: &str) {
+        self.0.extend_from_slice(json.as_bytes());
+    }
+
+    /// A text in quotation marks. Bytes that are no text become hexadecimal digits.
+    pub(crate) fn text(&mut self, bytes: &[u8]) {
+        match str::from_utf8(bytes) {
+            Ok(text) => serde_json::to_writer(&mut self.0, text).expect(IN_MEMORY),
+            Err(_) => self.raw(&hexadecimal(bytes)),
+        }
+    }
+
+    pub(crate) fn integer(&mut self, number: impl Into<serde_json::Number>) {
+        serde_json::to_writer(&mut self.0, &number.into()).expect(IN_MEMORY);
+    }
+
+    /// Without an exponent, and without `.0`. JSON has no infinity, so that it becomes a text.
+    pub(crate) fn float<T: Display + Into<f64> + Copy>(&mut self, number: T) {
+        let double = number.into();
+        if !double.is_finite() {
+            self.raw(&format!("\"{number}\"").replace("inf", "Infinity"));
+        } else if size_of::<T>() == 8 && (1e-4..1e14).contains(&double.abs()) {
+            // The library is several times as fast, and writes no exponent in this range.
+            serde_json::to_writer(&mut self.0, &double).expect(IN_MEMORY);
+            self.0.truncate(self.0.strip_suffix(b".0").unwrap_or(&self.0).len());
+        } else {
+            write!(self.0, "{number}").expect(IN_MEMORY);
+        }
+    }
+
+    /// What was written from `start` on.
+    pub(crate) fn since(&self, start: usize) -> &str {
+        str::from_utf8(&self.0[start..]).expect("only text is written")
+    }
+
+    /// Puts `json` in the place of what was written from `start` on.
+    pub(crate) fn replace(&mut self, start: usize, json: &str) {
+        self.0.truncate(start);
+        self.raw(json);
+    }
+
+    pub(crate) fn finish(self) -> String {
+        String::from_utf8(self.0).expect("only text is written")
+    }
+}
+
+/// [`Output::text`] by itself.
+pub(crate) fn text(bytes: &[u8]) -> String {
+    let mut out = Output::default();
+    out.text(bytes);
+    out.finish()
 }
 
 /// Like [`text`], but [`to_bytes`] always gets the same bytes back.
@@ -67,12 +139,11 @@ fn from_hexadecimal(text: &[u8]) -> Option<Vec<u8>> {
     hex::decode(text.strip_prefix(b"0x")?).ok()
 }
 
-/// JSON has no infinity, so that it becomes a text.
-pub(crate) fn float<T: Display + Into<f64> + Copy>(number: T) -> String {
-    match number.into().is_finite() {
-        true => number.to_string(),
-        false => format!("\"{number}\"").replace("inf", "Infinity"),
-    }
+/// [`Output::float`] by itself.
+pub(crate) fn float(number: f64) -> String {
+    let mut out = Output::default();
+    out.float(number);
+    out.finish()
 }
 
 /// A number from its big-endian bytes and its decimal places. One with more than 38 digits stays bytes.
@@ -95,7 +166,7 @@ pub(crate) fn decimal(bytes: &[u8], scale: u32) -> String {
 
 /// The nearest `f32` or `f64` of a number, or of the text that [`float`] writes. `None` if the number
 /// is too large.
-pub(crate) fn to_float<T: FromStr + Into<f64> + Copy>(value: &Value) -> Option<T> {
+pub(crate) fn to_float<T: FromStr + Into<f64> + Copy>(value: &Json<'_>) -> Option<T> {
     match value.as_str() {
         Some(word @ ("NaN" | "Infinity" | "-Infinity")) => word.parse().ok(),
         _ => value.to::<T>().filter(|it| (*it).into().is_finite()),
@@ -108,15 +179,15 @@ pub(crate) fn parse_float<T: FromStr + Into<f64> + Copy>(text: &str) -> Option<T
 }
 
 /// The value of a number, or of a text with one.
-pub(crate) fn to_exact(value: &Value) -> Option<Decimal> {
+pub(crate) fn to_exact(value: &Json<'_>) -> Option<Decimal> {
     value.as_str().map_or_else(|| Some(value.as_number()?.decimal()), Decimal::parse)
 }
 
 /// The digits of a decimal number, and how many of them follow the point.
-pub(crate) fn to_decimal(value: &Value) -> Result<(i128, u32), String> {
+pub(crate) fn to_decimal(value: &Json<'_>) -> Result<(i128, u32), String> {
     let exact = || {
         let text = match value {
-            Value::String(text) if !text.contains(['e', 'E']) => text,
+            Json::String(text) if !text.contains(['e', 'E']) => text,
             other => other.as_number()?.as_str(),
         };
         let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
@@ -124,7 +195,7 @@ pub(crate) fn to_decimal(value: &Value) -> Result<(i128, u32), String> {
         let places = u32::try_from((part - exponent.parse::<i64>().ok()?).max(0)).ok()?;
         (places <= 38).then_some((Decimal::parse(text)?.scaled(places)?, places))
     };
-    exact().ok_or_else(|| expected("a decimal with at most 38 digits", value))
+    exact().ok_or_else(|| mismatch("a decimal with at most 38 digits", value))
 }
 
 /// The shortest big-endian bytes of a number with its sign.

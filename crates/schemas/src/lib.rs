@@ -250,8 +250,21 @@ impl Schema {
     /// The data does not fit the schema, or exceeds a limit.
     pub fn show(&self, position: Option<&[u8]>, data: &[u8]) -> Result<String, String> {
         match &self.0 {
-            Parsed::Protobuf(schema) => schema.show(position, data).ok_or_else(limits::undecodable),
+            Parsed::Protobuf(schema) => {
+                schema.show(position, data, None).ok_or_else(limits::undecodable)
+            }
             Parsed::Avro(_) | Parsed::Json(_) => self.decode(position, data, Style::Readable),
+        }
+    }
+
+    /// What [`show`](Self::show) returns, without its other fields, which may not fit the schema. `None` if only
+    /// `show` can tell.
+    #[must_use]
+    pub fn show_field(&self, position: Option<&[u8]>, data: &[u8], name: &str) -> Option<String> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.show_field(data, name),
+            Parsed::Json(_) => None,
+            Parsed::Protobuf(schema) => schema.show(position, data, Some(name)),
         }
     }
 
@@ -275,13 +288,14 @@ impl Schema {
         style: Style,
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
-        let value = &json::parse(json.trim_start_matches('\u{feff}'))?;
+        let value = json::borrow(json.trim_start_matches('\u{feff}'))?;
         match &self.0 {
-            Parsed::Avro(schema) => schema.encode(value, style, out),
+            Parsed::Avro(schema) => schema.encode(&value, style, out),
             Parsed::Json(schema) => {
-                schema.validate(value).map(|()| out.extend(value.to_string().as_bytes()))
+                let text = value.to_string();
+                schema.validate(&value.into()).map(|()| out.extend(text.as_bytes()))
             }
-            Parsed::Protobuf(schema) => schema.encode(position, value, style, out),
+            Parsed::Protobuf(schema) => schema.encode(position, &value, style, out),
         }
     }
 }

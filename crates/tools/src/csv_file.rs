@@ -65,7 +65,7 @@ impl<R: BufRead> CsvFile<R> {
 }
 
 pub(crate) fn line_breaks(text: &[u8]) -> u64 {
-    text.iter().map(|byte| u64::from(*byte == b'\n')).sum()
+    memchr::memchr_iter(b'\n', text).count() as u64
 }
 
 /// The parser accepts text after a closing quote, so a stray quote would swallow the rows up to the next quoted cell.

@@ -73,6 +73,7 @@ impl Writer {
     /// The text is no JSON, or does not fit the schema. The error names the field.
     pub fn encode(&self, json: &str, style: Style) -> Result<Vec<u8>, String> {
         let mut data = Framed::begin(self.id);
+        data.reserve(json.len());
         self.schema.encode_at(&self.position, json, style, &mut data).map(|()| data)
     }
 }

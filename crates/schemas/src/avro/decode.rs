@@ -1,8 +1,7 @@
 //! Avro data as JSON text.
 
-use std::fmt::Write as _;
-
 use super::{Avro, Field, Kind};
+use crate::json::Output;
 use crate::limits::{DEPTH_MAX, OUTPUT_BYTES_MAX, Steps, VALUES_MAX};
 use crate::{Style, json, varint};
 
@@ -18,12 +17,30 @@ impl Avro {
         self.read_json(index, data, Style::Readable)
     }
 
+    /// An object with only this field of the record, or without any if the schema lacks it.
+    pub(crate) fn show_field(&self, data: &[u8], name: &str) -> Option<String> {
+        let Kind::Record(fields) = &self.types[self.root].kind else { return None };
+        let Some(at) = fields.iter().position(|field| field.name == name) else {
+            return Some("{}".to_owned());
+        };
+        let mut reader = Reader { is_skipping: true, ..self.reader(data, Style::Readable) };
+        fields[..at].iter().try_for_each(|field| reader.value(field.index, 1))?;
+        reader.is_skipping = false;
+        reader.out.0.clear();
+        reader.record(&fields[at..=at], 0)?;
+        Some(reader.out.finish())
+    }
+
     fn read_json(&self, index: usize, data: &mut &[u8], style: Style) -> Option<String> {
-        let (left, steps, out) = (VALUES_MAX, Steps::default(), String::new());
-        let mut reader = Reader { schema: self, style, data, left, steps, out };
+        let mut reader = self.reader(data, style);
         reader.value(index, 0)?;
         *data = &data[data.len() - reader.data.len()..];
-        Some(reader.out)
+        Some(reader.out.finish())
+    }
+
+    fn reader<'a>(&'a self, data: &'a [u8], style: Style) -> Reader<'a> {
+        let (steps, out) = (Steps::default(), Output::for_data(data));
+        Reader { schema: self, style, data, left: VALUES_MAX, steps, is_skipping: false, out }
     }
 }
 
@@ -35,34 +52,36 @@ struct Reader<'a> {
     left: usize,
     /// The work to find out which branches need their name.
     steps: Steps,
-    out: String,
+    /// Then it spends no work on the output.
+    is_skipping: bool,
+    out: Output,
 }
 
 impl<'a> Reader<'a> {
     fn value(&mut self, index: usize, depth: usize) -> Option<()> {
         self.left = self.left.checked_sub(1)?;
-        if depth > DEPTH_MAX || self.out.len() > OUTPUT_BYTES_MAX {
+        if depth > DEPTH_MAX || self.out.0.len() > OUTPUT_BYTES_MAX {
             return None;
         }
         let schema = self.schema;
         match &schema.types[index].kind {
-            Kind::Null => self.out.push_str("null"),
+            Kind::Null => self.out.raw("null"),
             Kind::Boolean => match self.bytes(1)? {
-                [0] => self.out.push_str("false"),
-                [1] => self.out.push_str("true"),
+                [0] => self.out.raw("false"),
+                [1] => self.out.raw("true"),
                 _ => return None,
             },
             Kind::Int | Kind::Long => {
                 let number = self.integer()?;
-                self.show(number);
+                self.print(|out| out.integer(number));
             }
             Kind::Float => {
                 let number = f32::from_le_bytes(self.bytes(4)?.try_into().ok()?);
-                self.show(json::float(number));
+                self.print(|out| out.float(number));
             }
             Kind::Double => {
                 let number = f64::from_le_bytes(self.bytes(8)?.try_into().ok()?);
-                self.show(json::float(number));
+                self.print(|out| out.float(number));
             }
             Kind::Text => {
                 let bytes = self.sized()?;
@@ -85,12 +104,12 @@ impl<'a> Reader<'a> {
                 self.branch(all, at, depth + 1)?;
             }
             Kind::Array(items) => {
-                self.blocks('[', ']', |reader| reader.value(*items, depth + 1))?;
+                self.blocks("[", "]", |reader| reader.value(*items, depth + 1))?;
             }
-            Kind::Map(values) => self.blocks('{', '}', |reader| {
+            Kind::Map(values) => self.blocks("{", "}", |reader| {
                 let key = reader.sized()?;
                 reader.text(key);
-                reader.out.push(':');
+                reader.out.raw(":");
                 reader.value(*values, depth + 1)
             })?,
             Kind::Record(fields) => self.record(fields, depth)?,
@@ -103,17 +122,22 @@ impl<'a> Reader<'a> {
             (Style::Standard, _) => {
                 self.text(bytes.iter().copied().map(char::from).collect::<String>().as_bytes())
             }
-            (Style::Readable, Some(scale)) => self.show(json::decimal(bytes, scale)),
-            (Style::Readable, None) => self.show(json::bytes(bytes)),
+            (Style::Readable, Some(scale)) => {
+                self.print(|out| out.raw(&json::decimal(bytes, scale)))
+            }
+            (Style::Readable, None) => self.print(|out| out.raw(&json::bytes(bytes))),
         }
     }
 
     /// The readable style names a branch only if its value alone would be encoded with another one.
     fn branch(&mut self, branches: &[usize], at: usize, depth: usize) -> Option<()> {
-        let (schema, index, start) = (self.schema, *branches.get(at)?, self.out.len());
+        let (schema, index, start) = (self.schema, *branches.get(at)?, self.out.0.len());
         let branch = &schema.types[index];
         self.value(index, depth)?;
-        let json = &self.out[start..];
+        if self.is_skipping {
+            return Some(());
+        }
+        let json = self.out.since(start);
         let is_rival = |it: &usize| {
             let other = &schema.types[*it];
             // A map or a record can look like the name of a branch with its value.
@@ -129,34 +153,34 @@ impl<'a> Reader<'a> {
             Style::Readable => schema.branch_of(branches, json, &mut self.steps) == Some(at),
         };
         if !is_implied {
-            self.out.insert_str(start, &format!("{{{}:", json::text(branch.name().as_bytes())));
-            self.out.push('}');
+            let named = format!("{{{}:{json}}}", json::text(branch.name().as_bytes()));
+            self.out.replace(start, &named);
         }
         Some(())
     }
 
     fn record(&mut self, fields: &[Field], depth: usize) -> Option<()> {
-        self.out.push('{');
+        self.out.raw("{");
         for (at, Field { name, index, .. }) in fields.iter().enumerate() {
             if at > 0 {
-                self.out.push(',');
+                self.out.raw(",");
             }
             self.text(name.as_bytes());
-            self.out.push(':');
+            self.out.raw(":");
             self.value(*index, depth + 1)?;
         }
-        self.out.push('}');
+        self.out.raw("}");
         Some(())
     }
 
     /// The elements of an array or a map, which come in blocks.
     fn blocks(
         &mut self,
-        open: char,
-        close: char,
+        open: &str,
+        close: &str,
         mut element: impl FnMut(&mut Self) -> Option<()>,
     ) -> Option<()> {
-        self.out.push(open);
+        self.out.raw(open);
         let mut is_first = true;
         loop {
             let mut count = self.integer()?;
@@ -169,12 +193,12 @@ impl<'a> Reader<'a> {
             }
             for _ in 0..count {
                 if !std::mem::take(&mut is_first) {
-                    self.out.push(',');
+                    self.out.raw(",");
                 }
                 element(self)?;
             }
         }
-        self.out.push(close);
+        self.out.raw(close);
         Some(())
     }
 
@@ -194,12 +218,14 @@ impl<'a> Reader<'a> {
         varint::read(&mut self.data).map(varint::from_zigzag)
     }
 
-    fn show(&mut self, value: impl std::fmt::Display) {
-        let _ = write!(self.out, "{value}");
+    fn print(&mut self, write: impl FnOnce(&mut Output)) {
+        if !self.is_skipping {
+            write(&mut self.out);
+        }
     }
 
     fn text(&mut self, bytes: &[u8]) {
-        self.out.push_str(&json::text(bytes));
+        self.print(|out| out.text(bytes));
     }
 }
 
@@ -243,6 +269,11 @@ mod tests {
             schema.to_json(&order, Style::Readable).unwrap(),
             r#"{"id":7,"state":"PAID","was":"OPEN","total":-12.34,"tags":["a","0x22ff"],"counts":{"k":-2},"rate":1.5,"before":null}"#
         );
+        for (name, json) in
+            [("rate", r#"{"rate":1.5}"#), ("was", r#"{"was":"OPEN"}"#), ("other", "{}")]
+        {
+            assert_eq!(schema.show_field(&order, name).unwrap(), json);
+        }
         assert_eq!(schema.to_json(&order[..order.len() - 1], Style::Readable), None);
         order.push(0);
         assert_eq!(schema.to_json(&order, Style::Readable), None);

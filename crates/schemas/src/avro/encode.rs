@@ -3,7 +3,7 @@
 
 use std::str::FromStr;
 
-use kalda_json::{Decimal, Map, Number, Value};
+use kalda_json::{Decimal, Json, Number, Object};
 
 use super::{Avro, Field, Kind, Type};
 use crate::limits::{self, OUTPUT_BYTES_MAX, Steps};
@@ -12,7 +12,7 @@ use crate::{Style, Takes, json, time, varint};
 impl Avro {
     pub(crate) fn encode(
         &self,
-        value: &Value,
+        value: &Json<'_>,
         style: Style,
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
@@ -39,7 +39,7 @@ impl Avro {
         let (types, out) = (&self.types, &mut Vec::new());
         let style = Style::Readable;
         let mut writer = Writer { types, style, is_default: false, is_lenient: false, steps, out };
-        writer.union(branches, &json::parse(json).ok()?, 0).ok()?
+        writer.union(branches, &json::borrow(json).ok()?, 0).ok()?
     }
 }
 
@@ -55,19 +55,19 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    fn value(&mut self, index: usize, value: &Value, depth: usize) -> Result<(), String> {
+    fn value(&mut self, index: usize, value: &Json<'_>, depth: usize) -> Result<(), String> {
         self.steps.add(1 + value.as_str().map_or(0, |text| text.len() / 64))?;
         limits::check_depth(depth)?;
         limits::within(self.out.len(), OUTPUT_BYTES_MAX, "bytes")?;
         let it = &self.types[index];
         let is_lenient = self.is_lenient;
         let wrong = || match is_lenient.then(|| time_example(it)).flatten() {
-            Some(example) => json::expected(&example, value),
-            None => json::expected(it.name(), value),
+            Some(example) => json::mismatch(&example, value),
+            None => json::mismatch(it.name(), value),
         };
         match (&it.kind, value) {
-            (Kind::Null, Value::Null) => {}
-            (Kind::Boolean, Value::Bool(flag)) => self.out.push((*flag).into()),
+            (Kind::Null, Json::Null) => {}
+            (Kind::Boolean, Json::Bool(flag)) => self.out.push((*flag).into()),
             (Kind::Int, _) => self.integer(
                 self.whole(it, value).filter(|it| i32::try_from(*it).is_ok()).ok_or_else(wrong)?,
             ),
@@ -78,20 +78,20 @@ impl Writer<'_> {
             (Kind::Double, _) => {
                 self.out.extend(self.float::<f64>(value).ok_or_else(wrong)?.to_le_bytes())
             }
-            (Kind::Text, Value::String(text)) => self.sized(text.as_bytes()),
+            (Kind::Text, Json::String(text)) => self.sized(text.as_bytes()),
             (Kind::Bytes, _) => self.sized(&self.binary(it, value)?),
             (Kind::Fixed(size), _) => {
                 self.steps.add(size / 16)?;
                 match self.binary(it, value)? {
                     bytes if bytes.len() == *size => self.out.extend(bytes),
-                    _ => return Err(json::expected(&format!("{size} bytes"), value)),
+                    _ => return Err(json::mismatch(&format!("{size} bytes"), value)),
                 }
             }
-            (Kind::Enum { symbols, .. }, Value::String(symbol)) => {
+            (Kind::Enum { symbols, .. }, Json::String(symbol)) => {
                 self.steps.add(symbols.len() / 32)?;
                 self.integer(symbols.iter().position(|it| it == symbol).ok_or_else(wrong)? as i64);
             }
-            (Kind::Array(items), Value::Array(all)) => {
+            (Kind::Array(items), Json::Array(all)) => {
                 self.block(all.len());
                 for (at, item) in all.iter().enumerate() {
                     self.value(*items, item, depth + 1)
@@ -99,23 +99,23 @@ impl Writer<'_> {
                 }
                 self.integer(0);
             }
-            (Kind::Map(values), Value::Object(all)) => {
-                self.block(all.len());
-                for (key, item) in all {
+            (Kind::Map(values), Json::Object(all)) => {
+                self.block(all.properties().len());
+                for (key, item) in all.properties() {
                     self.steps.add(key.len() / 64)?;
                     self.sized(key.as_bytes());
                     self.value(*values, item, depth + 1).map_err(json::at(key))?;
                 }
                 self.integer(0);
             }
-            (Kind::Record(fields), Value::Object(all)) => self.record(fields, all, depth + 1)?,
+            (Kind::Record(fields), Json::Object(all)) => self.record(fields, all, depth + 1)?,
             (Kind::Union(branches), _) => _ = self.union(branches, value, depth + 1)?,
             _ => return Err(wrong()),
         }
         Ok(())
     }
 
-    fn record(&mut self, fields: &[Field], all: &Map, depth: usize) -> Result<(), String> {
+    fn record(&mut self, fields: &[Field], all: &Object<'_>, depth: usize) -> Result<(), String> {
         let mut used = 0;
         for field in fields {
             let written = match (all.get(&field.name), &field.default) {
@@ -127,7 +127,7 @@ impl Writer<'_> {
                     // Schemas write bytes in the standard way.
                     let before = (self.style, self.is_default);
                     (self.style, self.is_default) = (Style::Standard, true);
-                    let written = self.value(field.index, default, depth);
+                    let written = self.value(field.index, &default.into(), depth);
                     (self.style, self.is_default) = before;
                     written
                 }
@@ -139,9 +139,9 @@ impl Writer<'_> {
             return Ok(());
         }
         // A misspelt field would otherwise get its default without a word.
-        for name in all.keys().take_while(|_| used < all.len()) {
+        for (name, _) in all.properties().take_while(|_| used < all.properties().len()) {
             self.steps.add(fields.len() / 32)?;
-            if fields.iter().all(|field| field.name != *name) {
+            if fields.iter().all(|field| field.name != name) {
                 return Err(json::at(name)("the schema has no such field".to_owned()));
             }
         }
@@ -152,12 +152,16 @@ impl Writer<'_> {
     fn union(
         &mut self,
         branches: &[usize],
-        value: &Value,
+        value: &Json<'_>,
         depth: usize,
     ) -> Result<Option<usize>, String> {
         self.steps.add(branches.len() / 8)?;
         let (types, start) = (self.types, self.out.len());
-        let only = value.as_object().filter(|all| all.len() == 1).and_then(|all| all.iter().next());
+        let only = value
+            .as_object()
+            .map(Object::properties)
+            .filter(|all| all.len() == 1)
+            .and_then(|mut all| all.next());
         let named = only.and_then(|(name, inner)| {
             Some((branches.iter().position(|it| types[*it].name() == name)?, inner))
         });
@@ -185,8 +189,20 @@ impl Writer<'_> {
     }
 
     /// Writes a value that does not name its branch.
-    fn bare(&mut self, branches: &[usize], value: &Value, depth: usize) -> Result<usize, String> {
+    fn bare(
+        &mut self,
+        branches: &[usize],
+        value: &Json<'_>,
+        depth: usize,
+    ) -> Result<usize, String> {
         let kind = |at: usize| &self.types[branches[at]].kind;
+        // An optional value has only one branch that can take it.
+        if branches.len() == 2
+            && let Some(null) = (0..2).find(|at| matches!(kind(*at), Kind::Null))
+        {
+            let at = if value.is_null() { null } else { 1 - null };
+            return self.branch(branches, at, value, depth).map(|()| at);
+        }
         let mut order: Vec<_> = (0..branches.len()).collect();
         if !self.is_default {
             let has_double = order.iter().any(|at| matches!(kind(*at), Kind::Double));
@@ -205,7 +221,7 @@ impl Writer<'_> {
             }
             self.steps.add(16)?;
         }
-        Err(cause.unwrap_or_else(|| json::expected("a branch of the union", value)))
+        Err(cause.unwrap_or_else(|| json::mismatch("a branch of the union", value)))
     }
 
     /// Writes nothing if the value does not fit.
@@ -213,7 +229,7 @@ impl Writer<'_> {
         &mut self,
         branches: &[usize],
         at: usize,
-        value: &Value,
+        value: &Json<'_>,
         depth: usize,
     ) -> Result<(), String> {
         let start = self.out.len();
@@ -221,23 +237,23 @@ impl Writer<'_> {
         self.value(branches[at], value, depth).inspect_err(|_| self.out.truncate(start))
     }
 
-    fn whole(&self, it: &Type, value: &Value) -> Option<i64> {
+    fn whole(&self, it: &Type, value: &Json<'_>) -> Option<i64> {
         let plain = value.to::<i64>();
         if plain.is_some() || !self.is_lenient {
             return plain;
         }
         // A text with digits, such as "20260301", rarely counts the days since 1970.
-        let is_day = value.is_string() && matches!(it.time_unit(), Some((Takes::Date, _)));
+        let is_day = value.as_str().is_some() && matches!(it.time_unit(), Some((Takes::Date, _)));
         let number = json::to_exact(value).filter(|_| !is_day).and_then(|it| it.scaled(0));
         number.or_else(|| in_units(it, value.as_str()?))?.try_into().ok()
     }
 
-    fn float<T: FromStr + Into<f64> + Copy>(&self, value: &Value) -> Option<T> {
+    fn float<T: FromStr + Into<f64> + Copy>(&self, value: &Json<'_>) -> Option<T> {
         let text = value.as_str().filter(|_| self.is_default);
         text.map_or_else(|| json::to_float(value), json::parse_float)
     }
 
-    fn binary(&self, it: &Type, value: &Value) -> Result<Vec<u8>, String> {
+    fn binary(&self, it: &Type, value: &Json<'_>) -> Result<Vec<u8>, String> {
         let bytes = match (value.as_str(), it.scale()) {
             (Some(text), Some(scale))
                 if self.style == Style::Standard
@@ -259,7 +275,7 @@ impl Writer<'_> {
             (_, Some(scale)) => Some(decimal(it, scale, value)?),
             (_, None) => None,
         };
-        bytes.ok_or_else(|| json::expected("bytes", value))
+        bytes.ok_or_else(|| json::mismatch("bytes", value))
     }
 
     fn block(&mut self, count: usize) {
@@ -291,12 +307,12 @@ enum Fit {
     Refused,
 }
 
-fn fit(kind: &Kind, value: &Value) -> Fit {
+fn fit(kind: &Kind, value: &Json<'_>) -> Fit {
     let keeps = |printed: Option<String>| {
         printed.and_then(|it| Decimal::parse(&it)) == value.as_number().map(Number::decimal)
     };
     match (kind, value) {
-        (Kind::Null, Value::Null) => Fit::Own,
+        (Kind::Null, Json::Null) => Fit::Own,
         (Kind::Null, _) => Fit::Refused,
         (Kind::Int | Kind::Long, _) if value.to::<i128>().is_none() => Fit::Respelled,
         (Kind::Float, _) if !keeps(value.to::<f32>().map(|it| format!("{it:e}"))) => {
@@ -305,8 +321,8 @@ fn fit(kind: &Kind, value: &Value) -> Fit {
         (Kind::Double, _) if !keeps(value.to::<f64>().map(|it| format!("{it:e}"))) => {
             Fit::RoundedToDouble
         }
-        (Kind::Float | Kind::Double, Value::Number(it)) if !it.is_plain_integer() => Fit::Own,
-        (Kind::Float | Kind::Double, _) | (Kind::Bytes | Kind::Fixed(_), Value::String(_)) => {
+        (Kind::Float | Kind::Double, Json::Number(it)) if !it.is_plain_integer() => Fit::Own,
+        (Kind::Float | Kind::Double, _) | (Kind::Bytes | Kind::Fixed(_), Json::String(_)) => {
             Fit::Converted
         }
         _ => Fit::Own,
@@ -340,12 +356,12 @@ fn time_example(it: &Type) -> Option<String> {
 }
 
 /// Never rounds.
-fn decimal(it: &Type, scale: u32, value: &Value) -> Result<Vec<u8>, String> {
-    let exact = json::to_exact(value).ok_or_else(|| json::expected("a decimal", value))?;
+fn decimal(it: &Type, scale: u32, value: &Json<'_>) -> Result<Vec<u8>, String> {
+    let exact = json::to_exact(value).ok_or_else(|| json::mismatch("a decimal", value))?;
     let (number, precision) = (exact.scaled(scale), it.number("precision").unwrap_or(38));
     let number = number.filter(|it| it.unsigned_abs().checked_ilog10().unwrap_or(0) < precision);
     let limit = if precision > 38 { " with at most 38 digits" } else { "" };
-    let wrong = || json::expected(&format!("a decimal({precision}, {scale}){limit}"), value);
+    let wrong = || json::mismatch(&format!("a decimal({precision}, {scale}){limit}"), value);
     let number = number.ok_or_else(wrong)?;
     let bytes = json::twos_complement(number);
     let padding =

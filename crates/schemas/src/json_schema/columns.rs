@@ -1,6 +1,6 @@
 //! JSON with a schema as the values of columns.
 
-use kalda_json::{Decimal, Map, Number, Value};
+use kalda_json::{Decimal, Json, Object};
 
 use super::{JsonSchema, NOTHING, Node};
 use crate::columns::{Cell, Cells, Field, NESTING_MAX, Room, Type};
@@ -70,51 +70,52 @@ impl JsonSchema {
 /// The error names the field, but quotes no data: it outlasts an erasure of the record.
 pub(crate) fn read_cells(root: &Type, data: &[u8], out: &mut Cells) -> Result<(), String> {
     let text = str::from_utf8(data).map_err(|_| "the value is no text in UTF-8")?;
-    cell(root, &json::parse(text)?, out)
+    cell(root, &json::borrow(text)?, out)
 }
 
-fn cell(kind: &Type, value: &Value, out: &mut Cells) -> Result<(), String> {
+fn cell(kind: &Type, value: &Json<'_>, out: &mut Cells) -> Result<(), String> {
     let wrong = || format!("expected {}", expectation(kind));
     let pushed = match (kind, value) {
-        (_, Value::Null) => out.push(Cell::Null),
-        (Type::Text | Type::Scalar, Value::String(text)) => out.binary(text.as_bytes()),
+        (_, Json::Null) => out.push(Cell::Null),
+        (Type::Text | Type::Scalar, Json::String(text)) => out.binary(text.as_bytes()),
         (Type::Json | Type::Scalar, _) => out.binary(value.to_string().as_bytes()),
-        (Type::Boolean, Value::Bool(flag)) => out.push(Cell::Integer((*flag).into())),
-        (Type::Long, Value::Number(number)) => {
-            let whole = number.decimal().scaled(0).and_then(|it| it.try_into().ok());
+        (Type::Boolean, Json::Bool(flag)) => out.push(Cell::Integer((*flag).into())),
+        (Type::Long, Json::Number(number)) => {
+            let whole = value.to().or_else(|| number.decimal().scaled(0)?.try_into().ok());
             out.push(Cell::Integer(whole.ok_or_else(wrong)?))
         }
         (Type::Double, _) => {
             let double = json::to_float(value).ok_or_else(wrong)?;
-            out.is_rounded |= value.as_number().is_some_and(|number| is_rounded(number, double));
+            out.is_rounded |=
+                value.as_number().is_some_and(|number| is_rounded(number.as_str(), double));
             out.push(Cell::Float(double))
         }
-        (Type::Timestamp, Value::String(text)) if text == "infinity" => {
+        (Type::Timestamp, Json::String(text)) if text == "infinity" => {
             out.push(Cell::Integer(i64::MAX))
         }
-        (Type::Timestamp, Value::String(text)) if text == "-infinity" => {
+        (Type::Timestamp, Json::String(text)) if text == "-infinity" => {
             out.push(Cell::Integer(-i64::MAX))
         }
-        (Type::Date, Value::String(text)) => {
+        (Type::Date, Json::String(text)) => {
             out.push(Cell::Integer(time::parse_date(text).ok_or_else(wrong)?))
         }
-        (Type::Timestamp, Value::String(text)) => {
+        (Type::Timestamp, Json::String(text)) => {
             out.push(Cell::Integer(time::parse_micros(text).ok_or_else(wrong)?))
         }
-        (Type::List(element), Value::Array(all)) => {
+        (Type::List(element), Json::Array(all)) => {
             out.push(Cell::Items(all.len())).ok_or_else(limits::undecodable)?;
             return all.iter().try_for_each(|it| cell(element, it, out));
         }
-        (Type::Struct(fields), Value::Object(all)) => return object(fields, all, out),
+        (Type::Struct(fields), Json::Object(all)) => return object(fields, all, out),
         _ => return Err(wrong()),
     };
     pushed.ok_or_else(limits::undecodable)
 }
 
 /// Whether the double prints as another number. It keeps any 15 digits, unless the number is tiny.
-fn is_rounded(number: &Number, double: f64) -> bool {
-    let may_differ = number.as_str().len() > 15 || !double.is_normal();
-    may_differ && Decimal::parse(&format!("{double:e}")) != Some(number.decimal())
+fn is_rounded(number: &str, double: f64) -> bool {
+    let may_differ = number.len() > 15 || !double.is_normal();
+    may_differ && Decimal::parse(&format!("{double:e}")) != Decimal::parse(number)
 }
 
 fn expectation(kind: &Type) -> &'static str {
@@ -131,20 +132,26 @@ fn expectation(kind: &Type) -> &'static str {
 }
 
 /// Also fails if a closed object has a property without a column, which would be lost.
-fn object(fields: &[Field], all: &Map, out: &mut Cells) -> Result<(), String> {
+fn object(fields: &[Field], all: &Object<'_>, out: &mut Cells) -> Result<(), String> {
     let is_open = fields.last().is_some_and(|it| it.name == OTHERS);
     let named = &fields[..fields.len() - usize::from(is_open)];
     out.push(Cell::Struct).ok_or_else(limits::undecodable)?;
+    let mut used = 0;
     for field in named {
-        cell(&field.kind, all.get(&field.name).unwrap_or(&Value::Null), out)
-            .map_err(json::at(&field.name))?;
+        let value = all.get(&field.name).inspect(|_| used += 1);
+        cell(&field.kind, value.unwrap_or(&Json::Null), out).map_err(json::at(&field.name))?;
     }
-    let is_other = |name: &String| named.binary_search_by(|it| it.name.cmp(name)).is_err();
-    let others = all.iter().filter(|(name, _)| is_other(name));
-    let others = Map::from_iter(others.map(|(name, value)| (name.clone(), value.clone())));
-    match (is_open, others.is_empty()) {
-        (true, true) => cell(&Type::Json, &Value::Null, out),
-        (true, false) => cell(&Type::Json, &Value::Object(others), out),
+    match (is_open, used == all.properties().len()) {
+        (true, true) => cell(&Type::Json, &Json::Null, out),
+        (true, false) => {
+            let is_other = |name: &str| named.binary_search_by(|it| (*it.name).cmp(name)).is_err();
+            let others = all.properties().filter(|(name, _)| is_other(name));
+            cell(
+                &Type::Json,
+                &Json::Object(others.map(|(name, value)| (name, value.clone())).collect()),
+                out,
+            )
+        }
         (false, true) => Ok(()),
         (false, false) => Err("it has a property that the schema forbids".to_owned()),
     }

@@ -3,11 +3,11 @@
 //!
 //! <https://protobuf.dev/programming-guides/encoding/>
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use kalda_json::{Map, Number, Value};
+use kalda_json::{Json, Number, Object};
 
 use super::Protobuf;
 use super::special::{self, Special};
@@ -20,7 +20,7 @@ impl Protobuf {
     pub(crate) fn encode(
         &self,
         position: &[usize],
-        value: &Value,
+        value: &Json<'_>,
         style: Style,
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
@@ -41,9 +41,12 @@ pub(super) fn plain(
     index: usize,
     value: &serde_json::Value,
 ) -> Result<Vec<u8>, String> {
-    let (value, mut out) = (&json::parse(&value.to_string())?, Vec::new());
-    Writer { types, style: None, steps: Steps::default(), out: &mut out }
-        .message(index, value, 0)?;
+    let (text, mut out) = (value.to_string(), Vec::new());
+    Writer { types, style: None, steps: Steps::default(), out: &mut out }.message(
+        index,
+        &json::borrow(&text)?,
+        0,
+    )?;
     Ok(out)
 }
 
@@ -60,22 +63,25 @@ impl Writer<'_> {
         Special::of(&self.types.messages[index].name, self.style?)
     }
 
-    fn message(&mut self, index: usize, value: &Value, depth: usize) -> Result<(), String> {
+    fn message(&mut self, index: usize, value: &Json<'_>, depth: usize) -> Result<(), String> {
         limits::check_depth(depth)?;
         let message = &*self.types.messages[index];
-        let wrong = || json::expected(&message.name, value);
+        let wrong = || json::mismatch(&message.name, value);
         // What is no object of the message's fields can only be the standard form.
-        let has_fields = |all: &Map| all.iter().all(|(name, _)| message.named(name).is_some());
+        let has_fields =
+            |all: &Object<'_>| all.properties().all(|(name, _)| message.named(name).is_some());
         let standard = || {
             Special::of(&message.name, Style::Standard)
                 .filter(|_| !value.as_object().is_some_and(has_fields))
         };
         let special = self.special(Kind::Message(index)).or_else(standard);
-        if let (Some(Special::Any), Some(url)) = (special, value["@type"].as_str()) {
+        if special == Some(Special::Any)
+            && let Some(Json::String(url)) = value.get("@type")
+        {
             return self.any(message, url, value, depth);
         }
         if self.style == Some(Style::Readable)
-            && value.is_object()
+            && value.as_object().is_some()
             && matches!(special, Some(Special::Wrapper | Special::Value))
         {
             // The objects within are standard too, whatever their keys are.
@@ -84,45 +90,56 @@ impl Writer<'_> {
             self.style = Some(Style::Readable);
             return written;
         }
-        let mut set = |number, value: &Value| {
+        let mut set = |number, value: &Json<'_>| {
             self.field(message.numbered(number).ok_or_else(wrong)?, value, depth)
         };
         let time = match (special, value) {
             (Some(Special::Wrapper), _) => return set(1, value),
-            (Some(Special::Value), Value::Null) => return set(1, &0_i64.into()),
-            (Some(Special::Value), Value::Number(_)) => return set(2, value),
-            (Some(Special::Value), Value::String(_)) => return set(3, value),
-            (Some(Special::Value), Value::Bool(_)) => return set(4, value),
-            (Some(Special::Value), Value::Object(_)) => return set(5, value),
-            (Some(Special::Value), Value::Array(_)) => return set(6, value),
-            (_, Value::Object(all)) => return self.fields(message, all, depth),
-            (Some(Special::FieldMask), Value::String(paths)) => {
-                let paths =
-                    paths.split_terminator(',').map(|it| special::snake_case(it).as_str().into());
-                return set(1, &Value::Array(paths.collect()));
+            (Some(Special::Value), Json::Null) => return set(1, &0_i64.into()),
+            (Some(Special::Value), Json::Number(_)) => return set(2, value),
+            (Some(Special::Value), Json::String(_)) => return set(3, value),
+            (Some(Special::Value), Json::Bool(_)) => return set(4, value),
+            (Some(Special::Value), Json::Object(_)) => return set(5, value),
+            (Some(Special::Value), Json::Array(_)) => return set(6, value),
+            (_, Json::Object(all)) => return self.fields(message, all.properties(), depth),
+            (Some(Special::FieldMask), Json::String(paths)) => {
+                let paths = paths
+                    .split_terminator(',')
+                    .map(|it| Json::String(special::snake_case(it).into()));
+                return set(1, &Json::Array(paths.collect()));
             }
             (Some(Special::Decimal), _) => {
                 let (digits, scale) = json::to_decimal(value)?;
-                set(1, &json::parse(&json::bytes(&json::twos_complement(digits)))?)?;
+                set(1, &json::borrow(&json::bytes(&json::twos_complement(digits)))?)?;
                 return set(3, &i64::from(scale).into());
             }
-            (Some(Special::Timestamp), Value::String(text)) => time::parse_timestamp(text),
-            (Some(Special::Duration), Value::String(text)) => time::parse_duration(text),
+            (Some(Special::Timestamp), Json::String(text)) => time::parse_timestamp(text),
+            (Some(Special::Duration), Json::String(text)) => time::parse_duration(text),
             _ => None,
         };
         (1..).zip(time.ok_or_else(wrong)?).try_for_each(|(number, part)| set(number, &part.into()))
     }
 
-    fn any(&mut self, any: &Message, url: &str, value: &Value, depth: usize) -> Result<(), String> {
+    fn any(
+        &mut self,
+        any: &Message,
+        url: &str,
+        value: &Json<'_>,
+        depth: usize,
+    ) -> Result<(), String> {
         let unknown = || format!("@type: the schema lacks the message {}", json::shortened(url));
         let (index, has_value) = special::packed(self.types, url).ok_or_else(unknown)?;
         let [url_field, data_field] = &any.fields[..] else { return Err(unknown()) };
-        self.single(url_field, &value["@type"], depth)?;
+        self.single(url_field, &url.into(), depth)?;
         let (before, start) = (self.out.len(), self.tag(data_field, 2));
         if has_value {
-            self.message(index, &value["value"], depth + 1)?;
+            self.message(index, value.get("value").unwrap_or(&Json::Null), depth + 1)?;
         } else {
-            let all = value.as_object().into_iter().flatten().filter(|(name, _)| *name != "@type");
+            let all = value
+                .as_object()
+                .into_iter()
+                .flat_map(Object::properties)
+                .filter(|(name, _)| *name != "@type");
             limits::check_depth(depth + 1)?;
             self.fields(&self.types.messages[index], all, depth + 1)?;
         }
@@ -136,58 +153,71 @@ impl Writer<'_> {
     fn fields<'v>(
         &mut self,
         message: &Message,
-        all: impl IntoIterator<Item = (&'v String, &'v Value)>,
+        all: impl Iterator<Item = (&'v str, &'v Json<'v>)>,
         depth: usize,
     ) -> Result<(), String> {
         self.steps.add(1 + message.fields.len() / 32)?;
-        let (mut given, mut oneofs) = (BTreeMap::new(), BTreeSet::new());
-        for (name, value) in all {
-            let refused = |why: &str| json::at(name)(why.to_owned());
+        let twice =
+            |name: &str| json::at(name)("the field or its oneof has a value already".to_owned());
+        let (mut given, mut oneofs) = (Vec::with_capacity(all.size_hint().0), BTreeSet::new());
+        for (at, (name, value)) in all.enumerate() {
+            // Most data has the order of its schema.
+            let field = message
+                .fields
+                .get(at)
+                .filter(|field| field.name == name)
+                .or_else(|| message.named(name));
             let field =
-                message.named(name).ok_or_else(|| refused("the schema has no such field"))?;
+                field.ok_or_else(|| json::at(name)("the schema has no such field".to_owned()))?;
             if value.is_null() && self.special(field.kind) != Some(Special::Value) {
                 continue;
             }
-            if given.insert(field.number, (field, value)).is_some()
-                || field.oneof.is_some_and(|it| !oneofs.insert(it))
-            {
-                return Err(refused("the field or its oneof has a value already"));
+            if field.oneof.is_some_and(|it| !oneofs.insert(it)) {
+                return Err(twice(name));
             }
+            given.push((field, name, value));
         }
-        if let Some(missing) = message
-            .fields
-            .iter()
-            .find(|it| it.label == Label::Required && !given.contains_key(&it.number))
+        given.sort_by_key(|(field, ..)| field.number);
+        if let Some([_, (_, name, _)]) =
+            given.array_windows().find(|[one, next]| one.0.number == next.0.number)
+        {
+            return Err(twice(name));
+        }
+        let is_given = |field: &Field| {
+            given.binary_search_by_key(&field.number, |(own, ..)| own.number).is_ok()
+        };
+        if let Some(missing) =
+            message.fields.iter().find(|it| it.label == Label::Required && !is_given(it))
         {
             return Err(format!("{}: the field is required", missing.name));
         }
-        given.into_values().try_for_each(|(field, value)| {
+        given.into_iter().try_for_each(|(field, _, value)| {
             self.field(field, value, depth).map_err(json::at(&field.name))
         })
     }
 
-    fn field(&mut self, field: &Field, value: &Value, depth: usize) -> Result<(), String> {
+    fn field(&mut self, field: &Field, value: &Json<'_>, depth: usize) -> Result<(), String> {
         match (field.label, field.kind, value) {
-            (_, Kind::Entry(index), Value::Object(all)) => {
+            (_, Kind::Entry(index), Json::Object(all)) => {
                 let parts = &self.types.messages[index].fields;
-                for (key, value) in all {
+                for (key, value) in all.properties() {
                     let start = self.tag(field, 2);
-                    self.single(&parts[0], &key.as_str().into(), depth)?;
+                    self.single(&parts[0], &key.into(), depth)?;
                     self.single(&parts[1], value, depth).map_err(json::at(key))?;
                     self.insert_size(start);
                 }
             }
-            (Label::Repeated, kind, Value::Array(all)) if field.is_packed && !all.is_empty() => {
+            (Label::Repeated, kind, Json::Array(all)) if field.is_packed && !all.is_empty() => {
                 let start = self.tag(field, 2);
                 all.iter().try_for_each(|it| self.bare(kind, it, depth))?;
                 self.insert_size(start);
             }
-            (Label::Repeated, _, Value::Array(all)) => {
+            (Label::Repeated, _, Json::Array(all)) => {
                 for (at, value) in all.iter().enumerate() {
                     self.single(field, value, depth).map_err(|error| format!("{at}: {error}"))?;
                 }
             }
-            (Label::Repeated, ..) => return Err(json::expected("several values", value)),
+            (Label::Repeated, ..) => return Err(json::mismatch("several values", value)),
             _ => {
                 let (before, start) = (self.out.len(), self.single(field, value, depth)?);
                 if field.is_implicit && self.out[start..].iter().all(|byte| *byte == 0) {
@@ -199,7 +229,7 @@ impl Writer<'_> {
     }
 
     /// Returns where the tag ends.
-    fn single(&mut self, field: &Field, value: &Value, depth: usize) -> Result<usize, String> {
+    fn single(&mut self, field: &Field, value: &Json<'_>, depth: usize) -> Result<usize, String> {
         let wire_type = match field.kind {
             Kind::Message(_) if field.is_group => 3,
             Kind::Scalar(Scalar::Text | Scalar::Bytes)
@@ -221,28 +251,28 @@ impl Writer<'_> {
     }
 
     /// A value without tag and size.
-    fn bare(&mut self, kind: Kind, value: &Value, depth: usize) -> Result<(), String> {
+    fn bare(&mut self, kind: Kind, value: &Json<'_>, depth: usize) -> Result<(), String> {
         let types = self.types;
-        let wrong = || json::expected(types.name(kind), value);
+        let wrong = || json::mismatch(types.name(kind), value);
         match (kind, value) {
             (Kind::Message(index) | Kind::Entry(index), _) => {
                 self.message(index, value, depth + 1)?
             }
-            (Kind::Scalar(Scalar::Text), Value::String(text)) => self.out.extend(text.as_bytes()),
-            (Kind::Scalar(Scalar::Bytes), Value::String(text))
+            (Kind::Scalar(Scalar::Text), Json::String(text)) => self.out.extend(text.as_bytes()),
+            (Kind::Scalar(Scalar::Bytes), Json::String(text))
                 if self.style == Some(Style::Standard) =>
             {
                 let text = text.trim_end_matches('=').replace('-', "+").replace('_', "/");
                 self.out.extend(
-                    STANDARD_NO_PAD.decode(text).map_err(|_| json::expected("Base64", value))?,
+                    STANDARD_NO_PAD.decode(text).map_err(|_| json::mismatch("Base64", value))?,
                 );
             }
-            (Kind::Scalar(Scalar::Bytes), Value::String(text)) => {
+            (Kind::Scalar(Scalar::Bytes), Json::String(text)) => {
                 self.out.extend(json::to_bytes(text))
             }
-            (Kind::Enum(index), Value::String(name)) => {
+            (Kind::Enum(index), Json::String(name)) => {
                 varint::write(
-                    *types.enums[index].numbers.get(name).ok_or_else(wrong)? as u64,
+                    *types.enums[index].numbers.get(&**name).ok_or_else(wrong)? as u64,
                     self.out,
                 );
             }
@@ -268,12 +298,18 @@ impl Writer<'_> {
     fn insert_size(&mut self, start: usize) {
         let size = self.out.len() - start;
         varint::write(size as u64, self.out);
-        self.out[start..].rotate_left(size);
+        match self.out[start + size..] {
+            [byte] => {
+                self.out.pop();
+                self.out.insert(start, byte);
+            }
+            _ => self.out[start..].rotate_left(size),
+        }
     }
 }
 
 /// Numbers can be texts: the keys of maps are, and so are those of 64 bits.
-fn bits(scalar: Scalar, value: &Value) -> Option<u64> {
+fn bits(scalar: Scalar, value: &Json<'_>) -> Option<u64> {
     let integer = || value.to::<i128>().or_else(|| json::to_exact(value)?.scaled(0));
     let text = || value.as_str().or(value.as_number().map(Number::as_str));
     Some(match scalar {
@@ -285,7 +321,10 @@ fn bits(scalar: Scalar, value: &Value) -> Option<u64> {
         Scalar::UInt64 | Scalar::Fixed64 => integer()?.try_into().ok()?,
         Scalar::SInt32 => varint::to_zigzag(i32::try_from(integer()?).ok()?.into()),
         Scalar::SInt64 => varint::to_zigzag(integer()?.try_into().ok()?),
-        Scalar::Boolean => value.as_bool().or_else(|| value.as_str()?.parse().ok())?.into(),
+        Scalar::Boolean => match value {
+            Json::Bool(flag) => (*flag).into(),
+            _ => value.as_str()?.parse::<bool>().ok()?.into(),
+        },
         Scalar::Text | Scalar::Bytes => return None,
     })
 }

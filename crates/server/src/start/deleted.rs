@@ -32,10 +32,19 @@ pub(super) async fn await_flushes(broker: &Broker, image: &Image, changes: &Chan
     };
     let kept = changes.topics.iter().filter(is_kept);
     let kept = Vec::from_iter(kept.flat_map(|(id, _)| broker.replicas.partitions.of_topic(*id)));
-    kept.iter().for_each(|partition| partition.retire(ErrorCode::UnknownTopicOrPartition));
-    let deadline = Instant::now() + FLUSH_WAIT;
-    while kept.iter().any(|partition| partition.is_flushing()) && Instant::now() < deadline {
-        sleep(Duration::from_millis(2)).await;
+    let (mut flushing, deadline) = (kept, Instant::now() + FLUSH_WAIT);
+    while !flushing.is_empty() && Instant::now() < deadline {
+        let retire = move || {
+            flushing
+                .iter()
+                .for_each(|partition| partition.retire(ErrorCode::UnknownTopicOrPartition));
+            flushing.retain(|partition| partition.is_flushing());
+            flushing
+        };
+        flushing = broker.node.on_disk("kalda-publish", retire).await;
+        if !flushing.is_empty() {
+            sleep(Duration::from_millis(2)).await;
+        }
     }
 }
 

@@ -88,7 +88,9 @@ impl Csv {
         let mut head = None;
         file.read(separator, |line, cells| {
             let content = cells.and_then(|cells| self.row(&mut head, &cells));
-            content.transpose().is_none_or(|content| sink(Piece { line, content }))
+            content
+                .transpose()
+                .is_none_or(|content| sink(Piece { line, content: content.map(Into::into) }))
         })?;
         if head.is_none() && self.names_line.is_some() {
             sink(Piece { line: first_line, content: Err("the file ends before it".to_owned()) });
@@ -242,7 +244,7 @@ mod tests {
             let is_valid = content.is_ok();
             all.push(format!(
                 "{line} {}",
-                content.map_or_else(|why| why, |it| String::from_utf8(it).unwrap())
+                content.map_or_else(|why| why, |it| String::from_utf8(it.into()).unwrap())
             ));
             is_valid
         };

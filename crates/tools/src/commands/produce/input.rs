@@ -5,8 +5,10 @@ use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 
+use bytes::{Bytes, BytesMut};
 use encoding_rs::Encoding;
 use encoding_rs_io::DecodeReaderBytesBuilder;
+use memchr::memmem::Finder;
 use tokio::sync::mpsc;
 
 use super::csv::Csv;
@@ -34,7 +36,7 @@ pub(super) struct Layout {
 pub(super) struct Piece {
     /// The line in which it begins.
     pub(super) line: u64,
-    pub(super) content: Result<Vec<u8>, String>,
+    pub(super) content: Result<Bytes, String>,
 }
 
 /// Takes a piece, and returns whether more are wanted.
@@ -108,30 +110,38 @@ impl Layout {
     }
 }
 
+/// The pieces of one read share their memory.
 fn split(mut input: impl BufRead, delimiter: &[u8], sink: Sink<'_>) -> io::Result<()> {
-    let last = delimiter.last().copied().unwrap_or(b'\n');
-    let mut line = 1;
+    let (finder, mut rest, mut line) = (Finder::new(delimiter), BytesMut::new(), 1);
     loop {
-        let mut piece = Vec::new();
-        while !piece.ends_with(delimiter) && input.read_until(last, &mut piece)? > 0 {}
-        let (is_whole, lines) = (piece.ends_with(delimiter), line_breaks(&piece));
-        if is_whole {
-            piece.truncate(piece.len() - delimiter.len());
+        let mut searched = rest.len().saturating_sub(delimiter.len() - 1);
+        let read = input.fill_buf()?;
+        let count = read.len();
+        rest.extend_from_slice(read);
+        input.consume(count);
+        while let Some(at) = finder.find(&rest[searched..]) {
+            let mut piece = rest.split_to(searched + at + delimiter.len()).freeze();
+            let lines = line_breaks(&piece);
+            piece.truncate(searched + at);
+            // As in kcat, an empty line is no record.
+            if !piece.is_empty() && !sink(Piece { line, content: Ok(piece) }) {
+                return Ok(());
+            }
+            (line, searched) = (line + lines, 0);
         }
-        // As in kcat, an empty line is no record.
-        if !piece.is_empty() && !sink(Piece { line, content: Ok(piece) }) || !is_whole {
+        if count == 0 {
+            _ = !rest.is_empty() && sink(Piece { line, content: Ok(rest.freeze()) });
             return Ok(());
         }
-        line += lines;
     }
 }
 
 /// Some programs end the lines of a text with CR alone.
 fn split_at_returns(piece: Piece, sink: Sink<'_>) -> bool {
     match &piece.content {
-        Ok(text) if text.trim_ascii_end().contains(&b'\r') => {
-            let mut lines = text.split(|byte| *byte == b'\r').zip(piece.line..);
-            lines.all(|(text, line)| sink(Piece { line, content: Ok(text.to_vec()) }))
+        Ok(all) if memchr::memchr(b'\r', all.trim_ascii_end()).is_some() => {
+            let mut lines = all.split(|byte| *byte == b'\r').zip(piece.line..);
+            lines.all(|(text, line)| sink(Piece { line, content: Ok(all.slice_ref(text)) }))
         }
         _ => sink(piece),
     }
@@ -148,7 +158,7 @@ mod tests {
             pieces.push((it.line, it.content.unwrap()));
             true
         };
-        split(&b"a\nb\r\n\r\nc"[..], b"\r\n", &mut sink).unwrap();
-        assert_eq!(pieces, [(1, b"a\nb".to_vec()), (4, b"c".to_vec())]);
+        split(BufReader::with_capacity(2, &b"a\nb\r\n\r\nc"[..]), b"\r\n", &mut sink).unwrap();
+        assert_eq!(pieces, [(1, Bytes::from("a\nb")), (4, Bytes::from("c"))]);
     }
 }

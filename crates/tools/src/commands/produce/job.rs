@@ -130,13 +130,13 @@ impl Job {
                 continue;
             }
             if self.layout.is_text {
-                content.pop_if(|last| *last == b'\r');
+                content.truncate(content.len() - usize::from(content.ends_with(b"\r")));
             } else if !is_text && line == 1 && is_of_windows(&content) {
                 complain!(
                     "Warning: the records keep the byte order mark or the carriage returns of {name}. --encoding utf-8 removes them."
                 );
             }
-            let record = self.read(&content.into()).map_err(invalid)?;
+            let record = self.read(&content).map_err(invalid)?;
             let Some(outbox) = outbox else {
                 self.complete(record).map_err(invalid)?;
                 continue;
