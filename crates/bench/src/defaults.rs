@@ -7,7 +7,6 @@ pub(crate) mod limited;
 
 use std::cell::RefCell;
 
-use crate::cluster::nodes::{Cluster, NODES};
 use crate::figures::Samples;
 use crate::report::{Part, Row};
 use crate::rounds::Rounds;
@@ -15,20 +14,18 @@ use crate::subjects::{Subject, System};
 use crate::{Bench, Outcome, idle};
 use keyed::{Clients, Load, Run, Target};
 
-/// Records per second on one node, and on three.
+/// Records per second.
 const RATE: u32 = 10_000;
-const CLUSTER_RATE: u32 = 3_000;
 /// The partitions of the report's chart, and of the README's table.
 pub(crate) const HEADLINE_PARTITIONS: u32 = 16;
 /// A system is warm when its CPU time for a record falls by less than this from one run to the next.
 const STEADY: f64 = 0.1;
-const PAGE_CACHE: &str = "Kalda, page cache";
 
 /// How much to measure.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Scale {
     pub(crate) partitions: &'static [u32],
-    pub(crate) cluster_partitions: &'static [u32],
+    pub(crate) synced_partitions: &'static [u32],
     /// The time of a run at a fixed rate.
     pub(crate) seconds: u32,
     /// The same on a disk of a cloud: enough for several checkpoints, and for the kernel to write Kafka's pages.
@@ -96,28 +93,24 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
     Ok(())
 }
 
-/// Three nodes with three replicas.
-pub(crate) fn measure_cluster(bench: &Bench, part: &mut Part) -> Outcome<()> {
+/// The same promise from both: Kafka syncs before it responds, as Kalda does.
+pub(crate) fn measure_synced(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    // Kafka would need minutes for more.
+    let scale = Scale { records: bench.scale.defaults.records / 5, ..bench.scale.defaults };
     part.note(format!(
-        "The load of the part `defaults` at {CLUSTER_RATE} records/s, with three replicas and \
-         `min.insync.replicas=2`. The three nodes and the clients share one disk and the cores."
+        "The load of the part `defaults`, with `flush.messages=1` on Kafka's topic. The highest rate is that of {} records.",
+        scale.records
     ));
-    let start = |system| Cluster::start(bench, system);
-    let clusters = idle::brokers(bench).into_iter().map(start).collect::<Outcome<Vec<_>>>()?;
-    let mut targets = clusters.iter().map(cluster_target).collect::<Outcome<Vec<_>>>()?;
-    let setting = "flush.messages=9223372036854775807";
-    for cluster in clusters.iter().filter(|it| it.system == System::Kalda) {
-        targets.push(Target { name: PAGE_CACHE, setting, ..cluster_target(cluster)? });
-    }
-    // The disk gets as many bytes as with one node.
-    let scale = Scale { records: bench.scale.defaults.records / 3, ..bench.scale.defaults };
-    let session = Session::warm(scale, targets, CLUSTER_RATE)?;
-    for &partitions in bench.scale.defaults.cluster_partitions {
+    let start = |system| Subject::start(bench, system, &[]);
+    let subjects = idle::brokers(bench).into_iter().map(start).collect::<Outcome<Vec<_>>>()?;
+    let synced = |subject| match target(subject) {
+        kafka if subject.system == System::Kafka => Target { setting: "flush.messages=1", ..kafka },
+        kalda => kalda,
+    };
+    let session = Session::warm(scale, subjects.iter().map(synced).collect(), RATE)?;
+    for &partitions in scale.synced_partitions {
         session.with_topic(partitions, || {
-            session
-                .paced(part, partitions, CLUSTER_RATE)?
-                .into_iter()
-                .for_each(|row| part.row(row));
+            session.paced(part, partitions, RATE)?.into_iter().for_each(|row| part.row(row));
             let rates = session.highest_rate(part, partitions)?;
             part.row(Row::rate(format!("{}: highest rate, records/s", named(partitions)), rates));
             Ok(())
@@ -135,17 +128,6 @@ fn target(subject: &Subject) -> Target<'_> {
         directory: subject.directory.path(),
         cpu_seconds: Box::new(|| subject.broker.cpu_seconds()),
     }
-}
-
-fn cluster_target(cluster: &Cluster) -> Outcome<Target<'_>> {
-    Ok(Target {
-        name: cluster.system.name(),
-        address: cluster.address(NODES[0])?,
-        replicas: 3,
-        setting: "",
-        directory: cluster.directory(),
-        cpu_seconds: Box::new(|| cluster.cpu_seconds()),
-    })
 }
 
 fn named(partitions: u32) -> String {

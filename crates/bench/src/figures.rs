@@ -84,12 +84,25 @@ fn digits(median: f64) -> usize {
 
 /// The user and system time of all threads of a process so far, in seconds.
 pub(crate) fn cpu_seconds(process: &Child) -> Outcome<f64> {
-    let stat = fs::read_to_string(format!("/proc/{}/stat", process.id()))?;
-    // The process name, in parentheses, may contain blanks, so fields 14 and 15 are counted
-    // from its end.
+    user_and_system(process.id(), 14)
+}
+
+/// The same for all commands that this process has waited for.
+pub(crate) fn cpu_seconds_of_commands() -> Outcome<f64> {
+    user_and_system(std::process::id(), 16)
+}
+
+/// The sum of a field and the next one: <https://man7.org/linux/man-pages/man5/proc_pid_stat.5.html>
+fn user_and_system(process: u32, field: usize) -> Outcome<f64> {
+    let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
+    // The second field, the name in parentheses, may contain blanks.
     let (_, fields) = stat.rsplit_once(')').ok_or("/proc/PID/stat has no name")?;
-    let ticks: Vec<u64> =
-        fields.split_whitespace().skip(11).take(2).map(str::parse).collect::<Result<_, _>>()?;
+    let ticks: Vec<u64> = fields
+        .split_whitespace()
+        .skip(field - 3)
+        .take(2)
+        .map(str::parse)
+        .collect::<Result<_, _>>()?;
     const TICKS_PER_SECOND: f64 = 100.0;
     Ok(ticks.iter().sum::<u64>() as f64 / TICKS_PER_SECOND)
 }

@@ -10,6 +10,7 @@ mod broker;
 mod cluster;
 mod defaults;
 mod downloads;
+mod features;
 mod figures;
 mod idle;
 mod load;
@@ -52,6 +53,7 @@ type Measure = fn(&Bench, &mut Part) -> Outcome<()>;
 /// In the order in which they run. A part belongs here only if the docs publish its result.
 const PARTS: &[(&str, &str, Measure)] = &[
     ("defaults", "Defaults against defaults", defaults::measure),
+    ("synced", "Both sync before they respond", defaults::measure_synced),
     (
         "defaults-limited",
         "Defaults on a disk with 3,000 writes a second",
@@ -62,7 +64,7 @@ const PARTS: &[(&str, &str, Measure)] = &[
         "Defaults on three nodes with such disks",
         defaults::limited::measure_cluster,
     ),
-    ("defaults-cluster", "Defaults on three nodes", defaults::measure_cluster),
+    ("features", "Features beside other tools", features::measure),
     ("start", "Start and stop", idle::start),
     ("held", "Partitions and connections: memory and idle CPU", idle::held),
     ("death", "Three nodes with many partitions", cluster::measure_death),

@@ -84,8 +84,8 @@ const FULL: Scale = Scale {
     pace: Pace { rate: 0, time: Duration::from_secs(6), warm_up: Duration::from_secs(2) },
     paced_rounds: 3,
     defaults: defaults::Scale {
-        partitions: &[1, 16, 100, 1_000, 10_000],
-        cluster_partitions: &[16, 1_000],
+        partitions: &[1, 16, 100, 1_000],
+        synced_partitions: &[1, 16, 1_000],
         seconds: 5,
         limited_seconds: 60,
         records: 500_000,
@@ -106,7 +106,7 @@ const QUICK: Scale = Scale {
     paced_rounds: 1,
     defaults: defaults::Scale {
         partitions: &[16],
-        cluster_partitions: &[16, 1_000],
+        synced_partitions: &[1, 16, 1_000],
         seconds: 3,
         limited_seconds: 3,
         records: 200_000,
@@ -191,7 +191,7 @@ pub(crate) fn parse(arguments: &[String]) -> Result<Command, String> {
                 (options.scale.partitions, options.scale.cluster.created) = (count, count);
                 let count = u32::try_from(count).map_err(|error| format!("{argument}: {error}"))?;
                 let (defaults, only) = (&mut options.scale.defaults, &*vec![count].leak());
-                (defaults.partitions, defaults.cluster_partitions) = (only, only);
+                (defaults.partitions, defaults.synced_partitions) = (only, only);
             }
             "--report" => options.report = Some(PathBuf::from(value()?)),
             "--only" => options.only.extend(value()?.split(',').map(str::to_owned)),

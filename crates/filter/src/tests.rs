@@ -69,8 +69,14 @@ fn matches(terms: &str, key: &[u8], value: &[u8]) -> bool {
 fn a_key_is_the_same_in_each_spelling() {
     let doc = r#"{"state":"NEW","total":0,"private":false}"#;
     for key in [encoded(1, doc), encoded(2, doc), encoded(3, doc), doc.replace(',', ", ").into()] {
-        assert!(matches(r#"key={"private":false,"total":0,"state":"NEW"}"#, &key, b""), "{key:?}");
-        assert!(!matches(r#"key={"private":false,"total":1,"state":"NEW"}"#, &key, b""), "{key:?}");
+        assert!(
+            matches(r#"key="{\"private\":false,\"total\":0,\"state\":\"NEW\"}""#, &key, b""),
+            "{key:?}"
+        );
+        assert!(
+            !matches(r#"key="{\"private\":false,\"total\":1,\"state\":\"NEW\"}""#, &key, b""),
+            "{key:?}"
+        );
     }
     assert!(matches("key={}", &encoded(2, doc), b""), "Protobuf fills in its defaults");
     for key in [&b"anna"[..], b"\"anna\"", &encoded(4, "\"anna\"")] {

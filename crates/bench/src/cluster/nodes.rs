@@ -109,11 +109,6 @@ impl Cluster {
         Ok(self.node(id)?.address)
     }
 
-    /// The directory that contains those of the nodes.
-    pub(crate) fn directory(&self) -> &Path {
-        self.directory.path()
-    }
-
     /// The process of a node.
     pub(super) fn broker(&self, id: i32) -> Outcome<&Broker> {
         Ok(&self.node(id)?.broker)
@@ -171,11 +166,6 @@ impl Cluster {
         let node = self.node_mut(id)?;
         node.broker.await_ready(|_, metadata| Ok(metadata.brokers.len() == NODES.len()))?;
         Ok(())
-    }
-
-    /// The user and system time of all nodes so far, in seconds.
-    pub(crate) fn cpu_seconds(&self) -> Outcome<f64> {
-        self.nodes.iter().map(|node| node.broker.cpu_seconds()).sum()
     }
 
     /// The resident memory of all nodes in MiB.

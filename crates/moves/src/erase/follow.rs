@@ -52,6 +52,8 @@ pub struct ErasureReport {
     /// The most that a broker has reported as removed. It forgets some of it at a restart.
     removed: BTreeMap<(Kind, Option<i32>, i32), ErasurePlace>,
     clean_rounds: u32,
+    /// It grows with each round, because most erasures are quick.
+    pause: Duration,
 }
 
 /// The orders of a topic that are not closed. It fails unless every running broker can erase.
@@ -222,7 +224,7 @@ impl ErasureReport {
     #[must_use]
     pub fn new(topic: &str, order: Order) -> Self {
         let (topic, removed) = (topic.to_owned(), BTreeMap::new());
-        Self { topic, order, places: Vec::new(), removed, clean_rounds: 0 }
+        Self { topic, order, places: Vec::new(), removed, clean_rounds: 0, pause: PAUSE / 16 }
     }
 
     /// Whether the last copy is gone.
@@ -269,7 +271,8 @@ impl ErasureReport {
     pub async fn ask_all(&mut self, admin: &Admin) -> Result<()> {
         let are_backups_due = self.clean_rounds >= CLEAN_ROUNDS;
         if self.open().any(|(_, place)| !place.kind.comes_last()) || are_backups_due {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(self.pause).await;
+            self.pause = PAUSE.min(2 * self.pause);
         }
         let query = Query::Status { id: self.order.id, are_backups_due };
         let mut places = Vec::new();

@@ -37,13 +37,18 @@ pub(super) struct KeyMap {
     hasher: ahash::RandomState,
     /// The offsets in the arena count from this one.
     first_offset: i64,
+    /// The offset after the last record that was noted.
+    end: i64,
+    /// A bit for each offset from the first on, as far as a sixteenth of the memory reaches. It says that a later record
+    /// has the key. Reading it in order is much quicker than looking up each key again.
+    replaced: Vec<u8>,
     bytes_max: usize,
 }
 
 impl KeyMap {
     fn new(bytes_max: usize) -> Self {
-        let (arena, table, hasher) = Default::default();
-        Self { arena, table, hasher, first_offset: 0, bytes_max }
+        let (arena, table, hasher, replaced) = Default::default();
+        Self { arena, table, hasher, first_offset: 0, end: 0, replaced, bytes_max }
     }
 
     /// Returns false if there is no room. The first key has room, so that the next round begins later.
@@ -58,7 +63,12 @@ impl KeyMap {
         }
         let hash = self.hasher.hash_one(key);
         if let Some(at) = self.find(hash, key) {
+            if let Some((byte, bit)) = self.bit_of(self.offset_at(at)) {
+                self.replaced.resize(self.replaced.len().max(byte + 1), 0);
+                self.replaced[byte] |= bit;
+            }
             self.arena[at..at + OFFSET_BYTES].copy_from_slice(stored);
+            self.end = offset + 1;
             return true;
         }
         if !self.has_room() {
@@ -73,13 +83,14 @@ impl KeyMap {
         self.arena.extend_from_slice(key);
         let rehash = |at: &u32| self.hasher.hash_one(key_at(&self.arena, *at));
         self.table.insert_unique(hash, position, rehash);
+        self.end = offset + 1;
         true
     }
 
     fn has_room(&self) -> bool {
         // While the table grows, it exists beside one of twice its size.
         let tables = if self.table.len() == self.table.capacity() { 3 } else { 1 };
-        let bytes = self.arena.len() + tables * self.table.allocation_size();
+        let bytes = self.arena.len() + self.bytes_max / 16 + tables * self.table.allocation_size();
         self.table.is_empty() || bytes < self.bytes_max && self.arena.len() < ARENA_BYTES_MAX
     }
 
@@ -87,11 +98,29 @@ impl KeyMap {
         self.table.find(hash, |at| key_at(&self.arena, *at) == key).map(|at| *at as usize)
     }
 
-    /// The last offset of `key` in the dirty part, if it occurs there.
-    pub(super) fn latest(&self, key: &[u8]) -> Option<i64> {
-        let (at, mut distance) = (self.find(self.hasher.hash_one(key), key)?, [0; 8]);
-        distance[..OFFSET_BYTES].copy_from_slice(&self.arena[at..at + OFFSET_BYTES]);
-        Some(self.first_offset + i64::from_le_bytes(distance))
+    /// Whether no later record in the dirty part has this key.
+    pub(super) fn is_latest(&self, key: &[u8], offset: i64) -> bool {
+        match self.bit_of(offset) {
+            Some((byte, bit)) => self.replaced.get(byte).is_none_or(|bits| bits & bit == 0),
+            None => self.latest(key).is_none_or(|latest| offset >= latest),
+        }
+    }
+
+    fn latest(&self, key: &[u8]) -> Option<i64> {
+        self.find(self.hasher.hash_one(key), key).map(|at| self.offset_at(at))
+    }
+
+    fn offset_at(&self, position: usize) -> i64 {
+        let mut distance = [0; 8];
+        distance[..OFFSET_BYTES].copy_from_slice(&self.arena[position..position + OFFSET_BYTES]);
+        self.first_offset + i64::from_le_bytes(distance)
+    }
+
+    /// The byte and the bit of an offset in `replaced`.
+    fn bit_of(&self, offset: i64) -> Option<(usize, u8)> {
+        let distance =
+            usize::try_from(offset - self.first_offset).ok().filter(|_| offset < self.end)?;
+        (distance / 8 < self.bytes_max / 16).then_some((distance / 8, 1 << (distance % 8)))
     }
 }
 
@@ -240,6 +269,17 @@ mod tests {
         assert!(map.note(&key(0), 1 << 40) && !map.note(&key(1), 1 << 50));
         let found = [0, 1, count - 1, count].map(|number| map.latest(&key(number)));
         assert_eq!(found, [Some(1 << 40), Some(8), Some(6 + count), None]);
+    }
+
+    #[test]
+    fn the_bits_and_the_keys_agree_on_the_latest_record() {
+        // The bits of this map end after 2,048 offsets.
+        let (mut map, key) = (KeyMap::new(4_096), |offset: i64| (offset * 7 % 13).to_be_bytes());
+        assert!((100..3_000).all(|offset| map.note(&key(offset), offset)));
+        assert!(map.note(b"once", 3_000));
+        let latest = (0..3_000).filter(|offset| map.is_latest(&key(*offset), *offset));
+        assert_eq!(Vec::from_iter(latest), Vec::from_iter(2_987..3_000));
+        assert!(map.is_latest(b"other", 5) && map.is_latest(b"once", 3_001));
     }
 
     #[test]

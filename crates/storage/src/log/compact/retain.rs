@@ -74,9 +74,7 @@ impl Retention<'_> {
         let keeps_tombstones =
             !is_mapped || horizon_ms.is_none_or(|horizon_ms| !self.has_passed(view, horizon_ms));
         let stays = |record: &RecordView<'_>| {
-            let is_latest = record.key.is_some_and(|key| {
-                self.map.latest(key).is_none_or(|latest| record.offset.0 >= latest)
-            });
+            let is_latest = record.key.is_some_and(|key| self.map.is_latest(key, record.offset.0));
             is_latest && (record.value.is_some() || keeps_tombstones)
         };
         let (mut kept, mut has_tombstone) = (0, false);

@@ -46,13 +46,17 @@ const WHOLE_LINES: &str = "Without -J, each line is a value, and --key-field nam
 /// The record of a line, with the partition that the line names.
 pub(super) fn record(line: &[u8], template: &Record) -> Result<Record, String> {
     let (mut fields, mut record) = (object(text(line)?)?, template.clone());
-    check_unedited(&fields)?;
+    let has_exact = fields.keys().any(|name| name.ends_with("_base64"));
+    if has_exact {
+        check_unedited(&fields)?;
+    }
     // rpk prints a tombstone without `value`.
     let is_consumed = ["topic", "partition", "offset"].iter().all(|it| fields.contains_key(*it));
     // `consume` adds the exact bytes of what is not text.
     let mut take = |name: &str| {
         let shown = fields.remove(name).map(|it| (it, plain as Decode));
-        fields.remove(&format!("{name}_base64")).map(|it| (it, base64 as Decode)).or(shown)
+        let exact = has_exact.then(|| fields.remove(&format!("{name}_base64"))).flatten();
+        exact.map(|it| (it, base64 as Decode)).or(shown)
     };
     record.value = match take("payload").or_else(|| take("value")) {
         Some((value, decode)) => decode(value)?,

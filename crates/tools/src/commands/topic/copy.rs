@@ -113,6 +113,8 @@ fn client_settings(parsed: &Parsed, option: &str) -> Outcome<Properties> {
     properties.set("isolation.level", "read_committed");
     properties.set("max.request.size", REQUEST_BYTES_MAX);
     properties.set("batch.size", BATCH_BYTES);
+    // Other requests wait behind the last fetch of a connection, which finds nothing.
+    properties.set("fetch.max.wait.ms", "20");
     properties.extend(gather(parsed, &[option], &[])?);
     Ok(properties)
 }

@@ -132,19 +132,24 @@ impl From<ConsumedRecord> for Entry {
 impl Entry {
     pub(super) fn to_line(&self) -> String {
         let Record { partition, key, value, headers, timestamp, .. } = &self.record;
-        let mut line = json!({
-            "partition": partition,
-            "offset": self.offset,
-            "timestamp": timestamp,
-            "key": to_json(key.as_deref()),
-            "value": to_json(value.as_deref()),
-        });
+        let mut line =
+            Vec::with_capacity(128 + value.as_ref().map_or(0, |value| value.len() * 5 / 4));
+        let mut add = |start: &str, value: Value| {
+            line.extend(start.as_bytes());
+            serde_json::to_writer(&mut line, &value).expect("a vector takes all bytes");
+        };
+        add("{\"partition\":", (*partition).into());
+        add(",\"offset\":", self.offset.into());
+        add(",\"timestamp\":", (*timestamp).into());
+        add(",\"key\":", to_json(key.as_deref()));
+        add(",\"value\":", to_json(value.as_deref()));
         if !headers.is_empty() {
             let header =
                 |(name, value): &(String, Option<Bytes>)| json!([name, to_json(value.as_deref())]);
-            line["headers"] = headers.iter().map(header).collect();
+            add(",\"headers\":", headers.iter().map(header).collect());
         }
-        line.to_string()
+        line.push(b'}');
+        String::from_utf8(line).expect("JSON is text")
     }
 
     pub(super) fn from_line(line: &[u8]) -> Result<Self, String> {
