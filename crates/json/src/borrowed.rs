@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fmt::{self, Write as _};
 use std::str::FromStr;
 
-use ahash::AHashMap;
+use indexmap::IndexMap;
 
 use crate::{Number, Value};
 
@@ -33,7 +33,7 @@ pub enum Json<'a> {
 pub struct Object<'a> {
     properties: Vec<(Cow<'a, str>, Json<'a>)>,
     /// The positions of all names, if there are many.
-    index: Option<Box<AHashMap<Cow<'a, str>, usize>>>,
+    index: Option<Box<IndexMap<Cow<'a, str>, usize, ahash::RandomState>>>,
 }
 
 impl<'a> Object<'a> {
