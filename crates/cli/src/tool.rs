@@ -74,6 +74,7 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
         &[],
         "List, describe, seek, alter and delete groups of all kinds",
     ),
+    (Tool::Own("queue"), "queue", &[], "Create job queues, and list or retry their failed records"),
     (
         Tool::Own("partition"),
         "partition",

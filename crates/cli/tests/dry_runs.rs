@@ -27,6 +27,9 @@ mirror switch --all --force
 partition move t:0 --to 1 --throttle 1MB
 partition cancel t
 partition elect --all
+queue create new-queue -t t
+queue retry q
+queue drop q
 restore --from $B --topic t --rename t=restored
 schema register t-value long.avsc
 schema compatibility s-value NONE
@@ -39,6 +42,8 @@ topic alter t -p 3 -c retention.ms=1
 topic empty t
 topic delete t
 topic erase t --key k
+topic purge gone
+topic undelete gone
 topic resend t --key k
 topic shrink t --partitions 1
 topic trim t --before 2100-01-01
@@ -72,6 +77,7 @@ fn state(shell: &Shell, backups: &str) -> String {
         "consume t -e -p 0 -J".to_owned(),
         "consume t -e -p 1 -J".to_owned(),
         "jobs".to_owned(),
+        "topic list --deleted".to_owned(),
         "schema list".to_owned(),
         format!("configs {server} --describe --entity-type brokers"),
         format!("get-offsets {server} --time earliest"),
@@ -99,6 +105,9 @@ async fn each_verb_is_refused_or_changes_nothing() {
     for line in [
         "group seek g --new -t t --to start",
         "user create bob",
+        "queue create q -t t",
+        "topic create gone",
+        "topic delete gone",
         "acl allow bob read -t t",
         "schema register s-value long.avsc",
         "feature downgrade share.version=1",

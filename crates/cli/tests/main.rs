@@ -27,6 +27,7 @@ mod nouns;
 mod one_reader;
 mod one_view;
 mod printed;
+mod queues;
 mod records;
 mod refusals;
 mod released;

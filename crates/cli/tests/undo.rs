@@ -217,9 +217,54 @@ async fn an_undeletion_names_what_is_gone_and_gives_nobody_a_right() {
     let lost = entries.into_iter().find(|path| path.to_string_lossy().contains("salaries-0."));
     std::fs::remove_dir_all(lost.unwrap()).unwrap();
     shell.broker.restart().await;
-    shell.refuses("topic undelete salaries", "partition 0: no broker has its records");
+    shell.refuses("topic undelete salaries", "partition 0: no broker has all its records");
     shell.refuses("topic undelete salaries --partial --as public", "User:intern may read public");
     assert_eq!(shell.call("topic undelete salaries --partial --as pay", "").0, 4);
     assert_eq!(shell.ok("consume pay -e -q"), "1");
     assert!(acls(&shell, "--list --topic pay").contains("User:analyst"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_undeletion_shows_no_aborted_record_no_other_source_and_no_cut_log() {
+    let shell = Shell::start(&[("transaction.state.log.num.partitions", "1")]).await;
+    shell.ok("topic create t");
+    shell.ok("topic create v -c view.source=t");
+    let producer =
+        shell.broker.client().set("transactional.id", "x").build().unwrap().producer().unwrap();
+    let send = async |value: &'static str| {
+        producer.begin_transaction().unwrap();
+        producer.send(kalda_client::Record::to("t").value(value)).await.unwrap().await.unwrap();
+    };
+    producer.init_transactions().await.unwrap();
+    send("aborted").await;
+    shell.ok("topic delete v");
+    shell.ok("topic delete t");
+    producer.abort_transaction().await.unwrap();
+    shell.ok("topic create t");
+    shell.refuses("topic undelete v", "undelete it first");
+    shell.ok("topic delete t");
+    let deleted: Vec<Value> =
+        serde_json::from_str(&shell.ok("topic list --deleted --json")).unwrap();
+    let (code, text) =
+        shell.call(&format!("topic undelete t --id={}", deleted[1]["id"].as_str().unwrap()), "");
+    assert!(code == 4 && text.contains("count as aborted"), "{text}");
+    send("next").await;
+    producer.commit_transaction().await.unwrap();
+    assert_eq!(shell.ok("consume t -c 1 -q -X isolation.level=read_committed"), "next");
+    shell.ok("topic undelete v");
+
+    shell.ok("topic create cut");
+    assert_eq!(shell.call("produce cut", "a\n").0, 0);
+    shell.ok("group seek g --new -t cut --to 1");
+    shell.ok("group delete g");
+    shell.shows("changes", "undo: kalda group seek g --new --topic=cut:0 --to=1");
+    shell.ok("topic delete cut");
+    shell.shows("topic list --deleted", "cut");
+    let mut entries = std::fs::read_dir(shell.broker.directory().join("data"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let kept = entries.find(|path| path.to_string_lossy().contains("cut-0.")).unwrap();
+    std::fs::write(kept.join("00000000000000000000.log"), "").unwrap();
+    shell.refuses("topic undelete cut", "no broker has all its records");
+    shell.refuses("topic undelete cut --partial --as __cluster_metadata", "prohibited");
 }

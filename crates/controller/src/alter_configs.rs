@@ -445,6 +445,7 @@ impl Controller<'_> {
         if kind == ResourceType::Group {
             check_group_bounds(key.name, value, self.static_config)
                 .map_err(|invalid| Refusal::new(ErrorCode::InvalidConfig, invalid.reason))?;
+            self.check_queue(key.name, value)?;
         }
         if kind == ResourceType::ClientMetrics {
             check_subscription(key.name, value)?;

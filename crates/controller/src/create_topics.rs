@@ -145,6 +145,10 @@ impl Controller<'_> {
         validate_topic_name(name).map_err(|invalid| {
             Refusal::new(ErrorCode::InvalidTopicException, invalid.to_string())
         })?;
+        if name == kalda_model::CLUSTER_METADATA_TOPIC {
+            let text = format!("Creation of internal topic {name} is prohibited.");
+            return Err(Refusal::new(ErrorCode::InvalidRequest, text));
+        }
         if self.image.topics.by_name(name).is_some() {
             let text = format!("Topic '{name}' already exists.");
             return Err(Refusal::new(ErrorCode::TopicAlreadyExists, text));

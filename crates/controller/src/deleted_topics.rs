@@ -7,6 +7,7 @@ use kalda_metadata::deleted::{self, Head, Partition};
 use kalda_metadata::shrink::{PAUSED, STAGING_PREFIX};
 use kalda_metadata::{
     ConfigMap, ConfigResource, DISKLESS_ENABLE, KALDA_UNDELETE, PartitionRegistration, TopicImage,
+    VIEW_SOURCE,
 };
 use kalda_model::{BrokerId, LeaderEpoch, PartitionEpoch, TopicId, WallMs};
 use kalda_protocol::ErrorCode;
@@ -127,6 +128,9 @@ impl Controller<'_> {
             deleted_ms: now_ms.0,
             until_ms: now_ms.0.saturating_add(retention_ms),
             is_diskless: settings.get(DISKLESS_ENABLE).is_some_and(|value| is_true(value)),
+            source: settings
+                .get(VIEW_SOURCE)
+                .and_then(|name| Some(self.image.topics.by_name(name)?.id.to_string())),
         };
         let partitions = topic.partitions.values().map(|partition| {
             let settled =
@@ -165,6 +169,18 @@ impl Controller<'_> {
             (self.image.deleted_settings(id), self.image.deleted_partitions(id));
         if step.partitions.len() != kept.len() {
             return Err(Refusal::new(ErrorCode::InvalidRequest, "the topic had other partitions"));
+        }
+        // Another topic may have the name of the source by now.
+        if let Some(source) = settings.get_mut(VIEW_SOURCE) {
+            let own = head.source.as_ref().and_then(|id| self.image.topics.by_id(id.parse().ok()?));
+            *source = own
+                .ok_or_else(|| {
+                    refusal(format!(
+                        "the source of this view, {source}, is deleted too; undelete it first"
+                    ))
+                })?
+                .name
+                .to_string();
         }
         let shape =
             CreatableTopic { name: name.to_owned(), num_partitions: -1, ..Default::default() };
@@ -218,6 +234,10 @@ impl Controller<'_> {
     ) -> Result<PartitionRegistration, Refusal> {
         let mut replicas = Vec::from_iter(old.replicas.iter().copied().map(BrokerId));
         replicas.retain(|id| self.image.brokers.contains_key(id));
+        // The partition begins empty, and needs a leader for that.
+        if old.complete.is_empty() && self.new_partition(replicas.clone(), storage).is_err() {
+            replicas.clear();
+        }
         if replicas.len() < old.replicas.len() {
             let others = (1..=old.replicas.len())
                 .rev()

@@ -37,6 +37,7 @@ mod partition_updates;
 mod placement;
 mod producer_ids;
 mod protection;
+mod queues;
 mod reassignments;
 mod registration;
 mod replica_limit;

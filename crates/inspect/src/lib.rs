@@ -11,6 +11,7 @@ pub mod hot_keys;
 pub mod keys;
 pub mod lag;
 pub mod partitions;
+pub mod queue;
 pub mod reader;
 pub mod remote;
 pub mod resend;
@@ -21,6 +22,7 @@ pub mod search;
 pub mod transactions;
 pub mod usage;
 pub mod users;
+pub mod webhook;
 
 pub use kalda_filter::{java, named};
 pub use search::{LeaderSearch, RecordFilter};

@@ -121,15 +121,17 @@ impl Image {
 
     /// Whether the notes of a topic say that this broker has all records of a partition.
     #[must_use]
-    pub fn was_complete(&self, (id, index): (TopicId, i32), broker: BrokerId) -> bool {
-        let find = || {
-            let (notes, index) =
-                (self.configs.of(&ConfigResource::deleted_topics())?, usize::try_from(index).ok()?);
-            let part: Vec<Partition> =
-                parse(notes.get(&part_name(id, index / PARTITIONS_PER_NOTE))?)?;
-            Some(part.get(index % PARTITIONS_PER_NOTE)?.complete.contains(&broker.0))
-        };
-        find().unwrap_or(false)
+    pub fn was_complete(&self, key: (TopicId, i32), broker: BrokerId) -> bool {
+        self.deleted_partition(key).is_some_and(|partition| partition.complete.contains(&broker.0))
+    }
+
+    /// One of [`Self::deleted_partitions`].
+    #[must_use]
+    pub fn deleted_partition(&self, (id, index): (TopicId, i32)) -> Option<Partition> {
+        let (notes, index) =
+            (self.configs.of(&ConfigResource::deleted_topics())?, usize::try_from(index).ok()?);
+        let part: Vec<Partition> = parse(notes.get(&part_name(id, index / PARTITIONS_PER_NOTE))?)?;
+        part.into_iter().nth(index % PARTITIONS_PER_NOTE)
     }
 
     /// The name of a topic in the keys of the object store.

@@ -40,8 +40,8 @@ pub use releases::{
     is_unsupported_release,
 };
 pub use releases::{
-    KALDA_CHANGES, KALDA_PROTECTION, KALDA_REPLICAS_MAX, KALDA_UNDELETE, KALDA_VIEW_SCHEMAS,
-    REPLICAS_PER_LEVEL,
+    KALDA_CHANGES, KALDA_PROTECTION, KALDA_QUEUES, KALDA_REPLICAS_MAX, KALDA_UNDELETE,
+    KALDA_VIEW_SCHEMAS, REPLICAS_PER_LEVEL,
 };
 pub use topics::{DISKLESS_ENABLE, PartitionRegistration, TopicImage, TopicsImage};
 pub use views::{VIEW_FILTER, VIEW_SOURCE, View};

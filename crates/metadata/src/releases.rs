@@ -35,6 +35,8 @@ pub const KALDA_CHANGES: &str = "kalda.changes";
 pub const KALDA_PROTECTION: &str = "kalda.protection";
 /// A feature of a broker that keeps the logs of deleted topics.
 pub const KALDA_UNDELETE: &str = "kalda.undelete";
+/// A feature of a broker that stores the failed records and the pauses of share groups, and orders their records by key.
+pub const KALDA_QUEUES: &str = "kalda.queues";
 /// A feature of a controller that enforces the rules for topics.
 /// Level 2 also enforces the rules for suffixes.
 pub const KALDA_TOPIC_RULES: &str = "kalda.topic.rules";

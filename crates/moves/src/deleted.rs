@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kalda_client::{Admin, ErrorCode};
+use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::state::deleted::{Head, KeptLog, Partition, QUERY, Report};
 use kalda_model::TopicId;
 use kalda_protocol::messages::delete_topics::{
@@ -85,7 +85,7 @@ impl Deleted {
                 Remains::Unknown(brokers) => {
                     format!("its records may be on broker {}, which does not respond", brokers[0])
                 }
-                Remains::Lost => "no broker has its records any more".to_owned(),
+                Remains::Lost => "no broker has all its records any more".to_owned(),
             };
             by_cause.entry(cause).or_default().push(index.to_string());
         }
@@ -119,6 +119,44 @@ impl Deleted {
     /// The controller refuses, or the cluster fails.
     pub async fn undelete(&self, admin: &Admin, name: &str) -> Result<()> {
         send(admin, self.step(name)).await
+    }
+
+    /// After [`Self::undelete`], waits for the leaders. Returns the partitions that do not serve their records in time.
+    pub async fn unserved(&self, admin: &Admin, name: &str) -> Vec<TopicPartition> {
+        let ends = (0..).zip(&self.partitions).filter_map(|(index, remains)| match remains {
+            Remains::Whole(_, log) => Some((TopicPartition::new(name, index), log.high_watermark)),
+            _ => None,
+        });
+        let (mut ends, deadline) = (BTreeMap::from_iter(ends), Instant::now() + 6 * PATIENCE);
+        loop {
+            let asked = ends.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
+            let served =
+                admin.with_timeout(PATIENCE).list_offsets(&asked).await.unwrap_or_default();
+            ends.retain(
+                |at, end| !matches!(served.get(at), Some(Ok(latest)) if latest.offset.is_some_and(|offset| offset.0 >= *end)),
+            );
+            if ends.is_empty() || Instant::now() >= deadline {
+                return ends.into_keys().collect();
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Checks that the user may [`Self::purge`] the topic.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn check_purge(&self, admin: &Admin) -> Result<()> {
+        send(
+            admin,
+            DeletedTopicStep {
+                topic_id: self.id,
+                name: None,
+                validate_only: true,
+                ..Default::default()
+            },
+        )
+        .await
     }
 
     fn step(&self, name: &str) -> DeletedTopicStep {

@@ -3,6 +3,7 @@
 use kalda_client::Error;
 use kalda_client::admin::{GroupListing, ResourceKind};
 use kalda_inspect::groups::{Group, Kind, Topics, survey};
+use kalda_inspect::queue;
 use kalda_protocol::ErrorCode;
 use serde_json::{Value, json};
 
@@ -11,6 +12,8 @@ use super::{Call, Failure};
 
 /// The maximum number of groups in the list whose lag is computed.
 const LAGS_MAX: usize = 10_000;
+/// The most failed records on the page of a group.
+const FAILED_MAX: usize = 200;
 
 /// `GET /api/groups`: all groups, or those whose name has all words of `search`, or those that read
 /// `topic`. Their lag is then that in the topic.
@@ -55,6 +58,20 @@ fn summary(group: &Group) -> Value {
         "lagAtLeast": lag.at_least,
         "whyUnknown": group.why_unknown(),
     })
+}
+
+/// `GET /api/groups/{group}/failed`: the failed records of a share group.
+pub(super) async fn failed(call: &Call<'_>, group: &str) -> Result<Value, Failure> {
+    let failed = queue::failed(&call.admin().with_timeout(PATIENCE), group, PATIENCE).await?;
+    let records = failed.marks().flat_map(|(at, mark)| {
+        (mark.first..=mark.last).map(move |offset| {
+            json!({ "topic": &*at.topic, "partition": at.partition, "offset": offset, "attempts": mark.deliveries, "failedAt": mark.at_ms })
+        })
+    });
+    let records = Vec::from_iter(records.take(FAILED_MAX));
+    Ok(
+        json!({ "count": failed.count() + failed.forgotten(), "records": records, "gaps": failed.gaps }),
+    )
 }
 
 /// `POST /api/groups/{group}/delete`, for a group of any kind.

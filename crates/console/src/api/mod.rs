@@ -155,6 +155,7 @@ where
         (Method::POST, ["acls", action]) => access::change_acl(&call, action).await,
         (Method::GET, ["groups"]) => groups::list(&call).await,
         (Method::GET, ["groups", group]) => groups::describe(&call, group).await,
+        (Method::GET, ["groups", group, "failed"]) => groups::failed(&call, group).await,
         (Method::POST, ["groups", group, "preview"]) => reset::preview(&call, group).await,
         (Method::POST, ["groups", group, "offsets"]) => reset::commit(&call, group).await,
         (Method::POST, ["groups", group, "delete"]) => groups::delete(&call, group).await,

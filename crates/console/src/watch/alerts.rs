@@ -92,6 +92,7 @@ impl Rules {
         for (name, group) in &measured.groups {
             let remembered = self.groups.entry(name.clone()).or_default();
             all.extend(remembered.check(now_ms, name, group));
+            all.extend(super::groups::failed(name, group));
         }
         let key = |alert: &Alert| (alert.rule, alert.subject.clone());
         let wrong = std::mem::take(&mut self.wrong);

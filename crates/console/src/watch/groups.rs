@@ -96,6 +96,20 @@ impl Remembered {
     }
 }
 
+/// A share group has records that it has given up on.
+pub(super) fn failed(name: &str, group: &Group) -> Option<Alert> {
+    let retention = match group.failed_seconds_left.map(|seconds| (seconds / 3_600.0).ceil()) {
+        Some(0.0) => ". Retention has deleted some of them, or is about to".to_owned(),
+        Some(hours @ ..=24.0) => format!(". Retention deletes some of them within {hours} h"),
+        _ => String::new(),
+    };
+    let records = if group.failed == 1 { "record" } else { "records" };
+    let text = format!("group {name} has {} failed {records}{retention}", group.failed);
+    let found = alert("FailedRecords", name, text, format!("queue failed {}", quoted(name)));
+    let advice = "`kalda queue drop` forgets them. To deliver them again:";
+    (group.failed > 0).then(|| found.advising(advice, &format!("queue retry {}", quoted(name))))
+}
+
 fn above_threshold(name: &str, group: &Group) -> Option<Alert> {
     let (lag, seconds) = (group.lag(), group.lag_seconds());
     let (amount, setting, partitions) = match group.threshold.exceeded_by(lag) {
@@ -208,6 +222,19 @@ mod tests {
             after(40, queue).unwrap().text,
             "group g has no members, and 40 records wait in t-0"
         );
+    }
+
+    #[test]
+    fn failed_records_are_an_alert_that_names_their_retention() {
+        let text = |count, seconds| {
+            let mut queue = Group::default();
+            (queue.failed, queue.failed_seconds_left) = (count, seconds);
+            failed("g", &queue).map(|alert| alert.text)
+        };
+        assert_eq!(text(0, None), None);
+        assert_eq!(text(1, Some(1e6)).unwrap(), "group g has 1 failed record");
+        assert!(text(2, Some(4_000.0)).unwrap().ends_with("within 2 h"));
+        assert!(text(2, Some(0.0)).unwrap().contains("has deleted"));
     }
 
     #[test]

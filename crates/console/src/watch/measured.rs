@@ -89,6 +89,10 @@ pub(super) struct Group {
     pub(super) threshold: Threshold,
     /// The partitions in which it has records to read.
     pub(super) behind: BTreeMap<TopicPartition, Behind>,
+    /// The failed records of a share group.
+    pub(super) failed: i64,
+    /// The time until retention can delete one of them.
+    pub(super) failed_seconds_left: Option<f64>,
     /// Whether it is up to date in some partition.
     is_partly_done: bool,
     /// Whether its lag is unknown in some partition.
@@ -140,6 +144,11 @@ impl Group {
             "kalda_consumergroup_lag_records" => {
                 let behind = Behind { records: value as i64, ..Behind::default() };
                 self.behind.extend(partition().map(|at| (at, behind)));
+            }
+            "kalda_sharegroup_failed_records" => self.failed += value as i64,
+            "kalda_sharegroup_failed_retention_seconds" => {
+                self.failed_seconds_left =
+                    Some(self.failed_seconds_left.map_or(value, |left| left.min(value)));
             }
             // These follow the lag on the page.
             _ if self.behind.is_empty() => {}
@@ -229,6 +238,8 @@ impl Measured {
                 | "kalda_consumergroup_lag_records"
                 | "kalda_consumergroup_lag_seconds"
                 | "kalda_consumergroup_lag_unknown_partitions"
+                | "kalda_sharegroup_failed_records"
+                | "kalda_sharegroup_failed_retention_seconds"
                 | "kalda_sharegroup_start_offset" => it.group(label("consumergroup")).read(&line),
                 _ => {}
             }

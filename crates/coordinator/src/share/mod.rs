@@ -9,6 +9,8 @@ pub(crate) mod group;
 pub mod partition;
 pub(crate) mod state;
 
+use bytes::Bytes;
+use kalda_extensions::state::queue::Marks;
 use kalda_model::Offset;
 use kalda_protocol::messages::{read_share_group_state, write_share_group_state};
 use kalda_protocol::stored::share::{share_snapshot, share_update};
@@ -85,6 +87,12 @@ impl StateBatch {
         let is_equal = self.state == next.state && self.deliveries == next.deliveries;
         self.last.plus(1) == next.first && (are_final || is_equal)
     }
+}
+
+/// The tagged field for marks. Without any, the message is that of Kafka.
+#[must_use]
+pub fn encode_marks(marks: Option<&Marks>) -> Bytes {
+    marks.map(|marks| marks.encode().into()).unwrap_or_default()
 }
 
 /// Converts to and from the type of a message. `None` for a state that Kafka does not store.

@@ -8,6 +8,7 @@ pub mod copies;
 pub mod erase;
 pub mod losses;
 pub mod node;
+pub mod queue;
 pub mod store;
 pub mod usage;
 
@@ -52,6 +53,8 @@ pub enum Call<'a> {
     Changes,
     /// Returns the deleted topics that can be brought back.
     Deleted,
+    /// Lists, retries or drops the failed records of a share group.
+    Queue(queue::Query),
     /// Returns the life of the cluster.
     Life,
     /// Returns the size and the use of one topic, or of all.
@@ -117,6 +120,8 @@ impl<'a> Call<'a> {
             store::Query::parse(rest).map(Self::Store)
         } else if let Some(rest) = text.strip_prefix(losses::PREFIX) {
             losses::Query::parse(rest).map(Self::Losses)
+        } else if let Some(rest) = text.strip_prefix(queue::PREFIX) {
+            queue::Query::parse(rest).map(Self::Queue)
         } else if text == crate::jobs::QUERY {
             Some(Self::Jobs)
         } else if let Some(topic) = text.strip_prefix(crate::jobs::TABLE_QUERY) {
@@ -154,6 +159,7 @@ impl<'a> Call<'a> {
             Self::Losses(losses::Query::Accept(_)) => "AcceptLosses",
             Self::Changes => "ListChanges",
             Self::Deleted => "ListDeletedTopics",
+            Self::Queue(_) => "FailedRecords",
             Self::Life => "DescribeLife",
             Self::Controllers => "ListControllers",
             Self::Builds => "ListBuilds",
@@ -201,6 +207,8 @@ impl<'a> Call<'a> {
             Self::Table(topic) => Right::DescribeTopic(topic),
             Self::Usage(Some(topic)) => Right::DescribeTopic(topic),
             Self::Usage(None) | Self::Deleted => Right::OfEachItem,
+            // The handler also checks the topic, and `Read` on both for a change.
+            Self::Queue(query) => Right::DescribeGroup(&query.group),
             Self::Find(_, topic) => Right::ReadTopic(topic),
             Self::Erase(topic, Erase::Place(_) | Erase::Close(_) | Erase::Withdraw(_)) => {
                 Right::Erase(topic)

@@ -24,6 +24,8 @@ pub struct Head {
     pub until_ms: i64,
     /// Whether only the object store has its records.
     pub is_diskless: bool,
+    /// The id of its source, if it is a view.
+    pub source: Option<String>,
 }
 
 /// A partition of a deleted topic.
@@ -50,8 +52,10 @@ pub struct KeptLog {
     pub end: i64,
     /// The first offset of the oldest transaction without a marker.
     pub open_from: Option<i64>,
-    /// Its size on the disk.
+    /// Its size, as `retention.bytes` counts it.
     pub bytes: u64,
+    /// The size of its `.log` files.
+    pub file_bytes: u64,
 }
 
 /// What a broker knows, by topic id.

@@ -7,5 +7,6 @@ pub mod hold;
 pub mod ledger;
 pub mod life;
 pub mod mirror;
+pub mod queue;
 pub mod shrink;
 pub mod store;

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kalda_model::{Offset, ProducerEpoch, ProducerId, WallMs};
+use kalda_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchBuilder, BatchFacts, BatchOptions, EndTxnMarker, NO_SEQUENCE, Producer};
 use kalda_replication::Acks;
@@ -156,6 +156,43 @@ impl HostedPartition {
         drop(state);
         self.start_flush(next);
         written
+    }
+
+    /// As the leader, aborts the open transactions that began up to this leader epoch, after which the topic was deleted.
+    /// Their markers may have been dropped, so that the producer's next commit would cover their records.
+    pub fn abort_until(self: &Arc<Self>, epoch: LeaderEpoch, now_ms: WallMs) {
+        let Ok(mut state) = self.serving() else { return };
+        let end = state
+            .log
+            .end_offset_for_epoch(epoch)
+            .filter(|_| state.partition.is_leader() && state.writer != Writer::Mirror);
+        let Some((_, end)) = end else { return };
+        let open =
+            state.log.producers().iter().filter(|(_, entry)| {
+                entry.current_txn_first_offset.is_some_and(|first| first < end)
+            });
+        let markers = Vec::from_iter(open.map(|(producer_id, entry)| MarkerToAppend {
+            producer_id,
+            producer_epoch: entry.epoch,
+            marker: EndTxnMarker {
+                committed: false,
+                coordinator_epoch: entry.coordinator_epoch.max(0),
+            },
+            transaction_version: 0,
+            now_ms,
+        }));
+        for marker in &markers {
+            match state.append_control(marker) {
+                Ok((_, size)) => {
+                    let effects = state.on_grown(size);
+                    self.perform(&mut state, effects);
+                }
+                Err(error) => drop(self.append_failed(&mut state, error)),
+            }
+        }
+        let next = state.plan_flush(|| self.directory().now_ms());
+        drop(state);
+        self.start_flush(next);
     }
 }
 

@@ -50,6 +50,9 @@ pub struct PartitionResult {
     pub state_epoch: i32,
     pub start_offset: i64,
     pub state_batches: Vec<StateBatch>,
+    /// The failed records, and those that wait for an attempt.
+    #[tag(10000)]
+    pub kalda_marks: bytes::Bytes,
 }
 
 /// One of [`PartitionResult::state_batches`].

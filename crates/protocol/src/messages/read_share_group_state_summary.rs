@@ -55,4 +55,10 @@ pub struct PartitionResult {
     #[default(-1)]
     #[ignorable]
     pub delivery_complete_count: i32,
+    /// The number of failed records.
+    #[tag(10000)]
+    pub kalda_failed: i64,
+    /// The offset of the first of them, if there is one.
+    #[tag(10001)]
+    pub kalda_first_failed: i64,
 }

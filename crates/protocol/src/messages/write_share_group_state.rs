@@ -32,6 +32,9 @@ pub struct PartitionData {
     #[ignorable]
     pub delivery_complete_count: i32,
     pub state_batches: Vec<StateBatch>,
+    /// Changes of the failed records and of those that wait for an attempt.
+    #[tag(10000)]
+    pub kalda_marks: bytes::Bytes,
 }
 
 /// One of [`PartitionData::state_batches`].

@@ -53,6 +53,7 @@ impl KeptLogs {
             end: end.0,
             open_from,
             bytes,
+            file_bytes: file_bytes(directory, &directory.storage.partition_dir(name)),
         };
         let storage = &directory.storage;
         if offsets.end > 0 {
@@ -175,18 +176,33 @@ impl KeptLogs {
         }
     }
 
-    /// What this broker knows of the deleted topics whose names `is_shown` accepts.
-    pub(crate) fn report(&self, image: &Image, is_shown: impl Fn(&str) -> bool) -> Report {
-        let topics = image.kept_topics().filter(|(_, head)| is_shown(&head.name));
-        let topics =
-            topics.map(|(id, head)| (id.to_string(), (head, image.deleted_partitions(id))));
-        let mut report = Report { topics: topics.collect(), ..Report::default() };
-        for ((id, index), kept) in self.0.lock().iter().filter(|(_, kept)| is_shown(&kept.topic)) {
-            let logs = report.logs.entry(id.to_string()).or_default();
-            logs.extend((!kept.is_doomed).then_some((*index, kept.offsets)));
+    /// What this broker knows of all deleted topics. It looks at the files of each log.
+    pub(crate) fn report(&self, image: &Image) -> Report {
+        let topics = image
+            .kept_topics()
+            .map(|(id, head)| (id.to_string(), (head, image.deleted_partitions(id))));
+        let (mut report, all) =
+            (Report { topics: topics.collect(), ..Report::default() }, self.0.lock().clone());
+        for ((id, index), Kept { directory, path, offsets, is_doomed, .. }) in all {
+            let is_whole = !is_doomed
+                && (offsets.end == 0 || file_bytes(&directory, &path) >= offsets.file_bytes);
+            report
+                .logs
+                .entry(id.to_string())
+                .or_default()
+                .extend(is_whole.then_some((index, offsets)));
         }
         report
     }
+}
+
+fn file_bytes(directory: &DataDirectory, log: &Path) -> u64 {
+    let disk = directory.storage.disk();
+    let files = disk.list(log).unwrap_or_default().into_iter().map(|file| log.join(file.name));
+    files
+        .filter(|file| file.extension() == Some("log".as_ref()))
+        .filter_map(|file| disk.len(&file).ok())
+        .sum()
 }
 
 /// The offsets with which a log was kept. The file stays in a log that is back.

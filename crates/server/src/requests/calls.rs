@@ -9,7 +9,7 @@ use kalda_protocol::ErrorCode;
 
 use super::dispatch::RequestContext;
 use super::metrics::{clients, topic_bytes};
-use super::{backup, changes, copies, jobs, keys, registry, usage};
+use super::{backup, changes, copies, jobs, keys, queues, registry, usage};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::replicas::{losses, tier};
@@ -30,14 +30,10 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Jobs => Ok(serde_json::json!(jobs::shown(cx)).to_string()),
         Call::Table(topic) => Ok(serde_json::json!(jobs::of_table(cx, topic)).to_string()),
         Call::Usage(topic) => Box::pin(usage::serve(cx, topic)).await,
+        Call::Queue(query) => Box::pin(queues::serve(cx, query)).await,
         Call::Life => Ok(serde_json::json!(broker.cluster.history.life(&broker.node)).to_string()),
         Call::Changes => Ok(serde_json::json!(changes::history(&broker.node)).to_string()),
-        Call::Deleted => {
-            let is_shown =
-                |topic: &str| broker.cluster.access_control.shows_topic(&cx.caller, topic);
-            Ok(serde_json::json!(broker.replicas.kept.report(&broker.node.image(), is_shown))
-                .to_string())
-        }
+        Call::Deleted => Ok(Box::pin(deleted(cx)).await),
         Call::Builds => Ok(serde_json::json!(builds(&broker.node)).to_string()),
         Call::Controllers => Ok(controllers(&broker.node)),
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),
@@ -53,6 +49,25 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Node(NodeQuery::SlowDisks) => Ok(slow_disks(&broker.cluster)),
         Call::Node(query) => Ok(broker.watch.select(query).await),
     }
+}
+
+/// The logs of purged topics show only their topic's id.
+async fn deleted(cx: &RequestContext) -> String {
+    let (node, replicas) = (&cx.broker.node, std::sync::Arc::clone(&cx.broker.replicas));
+    let mut report =
+        node.on_disk("kalda-deleted", move || replicas.kept.report(&replicas.node.image())).await;
+    let control = &cx.broker.cluster.access_control;
+    for (id, _) in
+        report.topics.extract_if(.., |_, (head, _)| !control.shows_topic(&cx.caller, &head.name))
+    {
+        report.logs.remove(&id);
+    }
+    report
+        .logs
+        .iter_mut()
+        .filter(|(id, _)| !report.topics.contains_key(*id))
+        .for_each(|(_, logs)| logs.clear());
+    serde_json::json!(report).to_string()
 }
 
 fn slow_disks(cluster: &Cluster) -> String {

@@ -21,6 +21,7 @@ pub(crate) mod keys;
 pub(crate) mod message_sets;
 pub(crate) mod metrics;
 pub(crate) mod peer_login;
+mod queues;
 pub(crate) mod registry;
 pub(crate) mod reported;
 pub(crate) mod schema_checks;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kalda_env::Disk;
 use kalda_metadata::{Changes, Image, TopicChange, TopicImage};
-use kalda_model::{DirectoryId, Offset, TopicId, TopicPartition};
+use kalda_model::{DirectoryId, LeaderEpoch, Offset, TopicId, TopicPartition};
 use kalda_partitions::hosted::{Closed, HostedPartition};
 use kalda_partitions::{Claim, TopicSettings};
 use kalda_protocol::ErrorCode;
@@ -132,6 +132,7 @@ pub(super) fn take_back(
                 let hosted =
                     host(broker, &kept.directory, topic, index, opened, Arc::clone(settings));
                 hosted.queue_flush();
+                abort_open(broker, image, &hosted);
                 broker.replicas.partitions.insert(Arc::clone(&hosted));
                 report_directory(broker, &hosted, registration);
                 broker.replicas.fetchers.on_partitions_changed(&[hosted]);
@@ -154,6 +155,13 @@ pub(super) fn take_back(
         broker.replicas.directory_assignments.add(topic.id, index, DirectoryId::LOST_DIRECTORY);
     }
     is_lacking
+}
+
+/// Ends the transactions that were open when the topic was deleted. Each new leader does so, until the notes end.
+pub(super) fn abort_open(broker: &Broker, image: &Image, hosted: &Arc<HostedPartition>) {
+    if let Some(old) = image.deleted_partition((hosted.topic_id, hosted.index)) {
+        hosted.abort_until(LeaderEpoch(old.leader_epoch), broker.node.clock.wall_ms());
+    }
 }
 
 fn reopen(
@@ -182,7 +190,11 @@ fn reopen(
             let is_whole = log.log_end_offset().0 == offsets.end
                 && report.gaps.is_empty()
                 && log.belongs_to(topic.id);
-            if is_whole { Ok(log) } else { Err(StorageError::Poisoned { path: home.clone() }) }
+            let source = std::io::Error::new(
+                std::io::ErrorKind::InvalidData,
+                "it lacks records that it had",
+            );
+            if is_whole { Ok(log) } else { Err(StorageError::Disk { path: home.clone(), source }) }
         });
     // A later start must not take it for a log that was served.
     let log = opened.inspect_err(|_| drop(broker.node.disk.rename(&home, path)))?;

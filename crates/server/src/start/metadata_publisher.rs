@@ -291,7 +291,8 @@ pub(crate) fn apply_partition(
                 broker.replicas.tier.iter().for_each(|tier| tier.on_led(&hosted));
             }
             hosted.on_settings_if_new(settings);
-            return change_role(broker, &hosted, registration, succession);
+            change_role(broker, &hosted, registration, succession);
+            return start::deleted::abort_open(broker, image, &hosted);
         }
         // A reassignment has removed the replica from this broker.
         Some(hosted) => {

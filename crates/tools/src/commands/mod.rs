@@ -20,6 +20,7 @@ mod mirror;
 mod partition;
 mod produce;
 mod profile;
+mod queue;
 mod request;
 mod restore;
 mod schema;
@@ -73,6 +74,7 @@ static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(|| {
         partition::command(),
         produce::command(),
         profile::command(),
+        queue::command(),
         restore::command(),
         schema::command(),
         secure::command(),

@@ -103,15 +103,14 @@ pub(crate) fn other_registry(url: &str, parsed: &Parsed) -> Outcome<OtherRegistr
 }
 
 /// The record with JSON in place of its data. Data without a schema stays as it is.
-pub(crate) async fn decoded(schemas: &Schemas, record: &ConsumedRecord) -> Outcome<ConsumedRecord> {
+pub(crate) async fn decoded(
+    schemas: &Schemas,
+    record: &ConsumedRecord,
+) -> Result<ConsumedRecord, String> {
     let mut decoded = record.clone();
     if let Some(value) = Encoded::value(record).filter(|it| it.names_schema()) {
-        let failed = |error| {
-            Failure::Message(format!(
-                "offset {} of partition {}: {error}",
-                record.offset, record.partition
-            ))
-        };
+        let failed =
+            |error| format!("offset {} of partition {}: {error}", record.offset, record.partition);
         decoded.value =
             Some(Bytes::from(schemas.read(value, Style::Readable).await.map_err(failed)?.json));
     }

@@ -27,6 +27,7 @@ const RULES: Record<string, [string, (subject: string) => string]> = {
   StalledGroup: ["groups have stopped reading", (group) => to("groups", group)],
   GrowingLag: ["groups fall further behind", (group) => to("groups", group)],
   LagAboveThreshold: ["groups are above their thresholds", (group) => to("groups", group)],
+  FailedRecords: ["share groups have failed records", (group) => to("groups", group)],
   DiskFull: ["disks run out of space", () => LARGEST],
   EarlyDeletion: ["disks lose records before their retention", () => LARGEST],
   TierFailing: ["brokers cannot use their object store", () => LARGEST],
@@ -40,7 +41,7 @@ const RULES: Record<string, [string, (subject: string) => string]> = {
 };
 
 /** The rules whose subject is not on the broker that reports it. */
-const OF_CLUSTER = ["BrokerDown", "LeaderlessPartitions", "UnderMinIsr", "StalledGroup", "GrowingLag", "LagAboveThreshold", "JobFailed"];
+const OF_CLUSTER = ["BrokerDown", "LeaderlessPartitions", "UnderMinIsr", "StalledGroup", "GrowingLag", "LagAboveThreshold", "FailedRecords", "JobFailed"];
 
 export function Alerts() {
   const { data } = useData<{ alerts: Alert[]; silent?: number[] }>("/api/alerts");

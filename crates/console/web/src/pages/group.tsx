@@ -6,6 +6,7 @@ import { brief, count, duration, many } from "../format";
 import { go, to } from "../router";
 import { Badge, Card, Command, Empty, Header, Meter, Problem, Table, Waiting, quoted, useCommand, useSession } from "../ui";
 import { type GroupType, type Lagging, State, recordAt } from "./groups";
+import { Failed } from "./failed";
 import { Reset } from "./reset";
 
 export interface Position {
@@ -70,6 +71,7 @@ export function Group({ name }: { name: string }) {
               ["Time behind", history.age, (value) => duration(value * 1000)],
             ]}
           />
+          {isShared && <Failed group={name} />}
           <Positions group={data} />
           <Members group={data} />
           <Command of={command(`group describe ${quoted(name)}`)} />

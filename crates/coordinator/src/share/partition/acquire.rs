@@ -5,6 +5,9 @@ use kalda_model::{MonotonicMs, Offset};
 use super::runs::{FetchId, Run, State};
 use super::{Member, SharePartition, ShareSettings};
 
+/// The most runs in the window. The stored state must fit into one record.
+const RUNS_MAX: usize = 24_000;
+
 /// A batch that the leader read from the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FetchedBatch {
@@ -26,6 +29,8 @@ pub struct Fetched<'a> {
     pub batches: &'a [FetchedBatch],
     /// Records that may not be delivered yet, in order, each with its time.
     pub delayed: &'a [(Offset, MonotonicMs)],
+    /// If the group orders by key: the records that have one, in order, each with its hash.
+    pub keys: &'a [(Offset, u64)],
 }
 
 /// What a member wants.
@@ -94,8 +99,16 @@ pub struct Acquired {
 impl SharePartition {
     /// The offset of the next record for a member, if the group may have one more.
     pub fn next_offset(&mut self, settings: &ShareSettings) -> Option<Offset> {
-        let may_extend = self.runs.unfinished() < settings.unfinished_max;
-        if self.has_released() || may_extend { Some(self.available_from) } else { None }
+        let unknown = self.first_without_key(settings);
+        let available =
+            (self.has_released() || self.may_extend(settings)).then_some(self.available_from);
+        unknown.into_iter().chain(available).min()
+    }
+
+    fn may_extend(&self, settings: &ShareSettings) -> bool {
+        self.runs.unfinished() < settings.unfinished_max
+            && self.runs.len() < RUNS_MAX
+            && self.lanes.has_room()
     }
 
     /// Whether there are records that were delivered before and can be delivered again.
@@ -126,11 +139,18 @@ impl SharePartition {
             next = next.max(batch.first);
             if batch.is_hidden {
                 self.hide(next, batch.last);
+                self.order(next, batch.last, &[], settings);
             } else if acquisition.is_over() {
                 break;
             } else {
-                self.delay(next, batch.last, fetched.delayed, settings, now_ms);
-                self.acquire_from_batch(next, batch.last, acquisition, settings, until_ms);
+                let last = if self.may_extend(settings) {
+                    batch.last
+                } else {
+                    batch.last.min(self.end.plus(-1))
+                };
+                self.delay(next, last, fetched.delayed, now_ms);
+                self.order(next, last, fetched.keys, settings);
+                self.acquire_from_batch(next, last, acquisition, settings, until_ms);
                 // The window has no gaps, so a record that is left out ends it.
                 if self.end <= batch.last {
                     break;
@@ -159,7 +179,7 @@ impl SharePartition {
         let fetch = *acquisition.fetch.get_or_insert_with(|| self.take_fetch_id());
         let is_long = |range: &Acquired| range.last.0 - range.first.0 + 1 >= wanted.range_len;
         let mut starts_range = acquisition.ranges.last().is_some_and(is_long);
-        for (first, run) in self.candidates(first, last, settings) {
+        for (first, run) in self.candidates(first, last) {
             let (size, is_alone) = portion(first, &run, settings);
             if is_alone && !acquisition.ranges.is_empty()
                 || wanted.is_strict && acquisition.left <= 0
@@ -192,18 +212,12 @@ impl SharePartition {
         id
     }
 
-    /// The records of a batch that can be acquired: released ones, and new ones if the group may
-    /// have more.
-    fn candidates(
-        &self,
-        first: Offset,
-        last: Offset,
-        settings: &ShareSettings,
-    ) -> Vec<(Offset, Run)> {
+    /// The records of a batch that can be acquired: released ones, and new ones.
+    fn candidates(&self, first: Offset, last: Offset) -> Vec<(Offset, Run)> {
         let known = self.runs.within(first, last.min(self.end.plus(-1)));
         let mut found: Vec<_> = known.filter(|(_, run)| run.state == State::Available).collect();
         let first = first.max(self.end);
-        if first <= last && self.runs.unfinished() < settings.unfinished_max {
+        if first <= last {
             found.push((first, Run::new(last, State::Available, 0)));
         }
         found
@@ -215,28 +229,13 @@ impl SharePartition {
         first: Offset,
         last: Offset,
         delayed: &[(Offset, MonotonicMs)],
-        settings: &ShareSettings,
         now_ms: MonotonicMs,
     ) {
         let from = delayed.partition_point(|(offset, _)| *offset < first);
         let of_batch = delayed[from..].iter().take_while(|(offset, _)| *offset <= last);
         for (offset, until_ms) in of_batch.filter(|(_, until_ms)| *until_ms > now_ms) {
-            let state = State::Delayed { until_ms: *until_ms };
-            if *offset >= self.end {
-                if self.runs.unfinished() >= settings.unfinished_max {
-                    return;
-                }
-                self.add_until(offset.plus(-1), State::Available, 0);
-                self.add_until(*offset, state, 0);
-            } else {
-                self.runs.update(*offset, *offset, |_, run| {
-                    if run.state == State::Available {
-                        run.state = state;
-                    }
-                });
-            }
-            let next_ms = self.next_deadline_ms.map_or(*until_ms, |at_ms| at_ms.min(*until_ms));
-            self.next_deadline_ms = Some(next_ms);
+            self.add_until(*offset, State::Available, 0);
+            self.pause(*offset, *offset, |_| Some(*until_ms));
         }
     }
 
@@ -255,6 +254,7 @@ impl SharePartition {
             self.unwritten.push((first, run.last));
         }
         self.add_until(last, State::Done, 0);
+        self.free_keys(first, last);
     }
 }
 

@@ -71,7 +71,10 @@ impl SharePartition {
         self.has_archiving = !letters.is_empty();
         if !settings.has_dead_letters {
             // The group no longer has a dead letter topic.
-            letters.drain(..).for_each(|letters| self.on_dead_letters(&letters));
+            for DeadLetters { first, last, .. } in letters.drain(..) {
+                self.runs.update(first, last, |_, run| run.state = State::Failing);
+                self.unwritten.push((first, last));
+            }
         }
         letters
     }

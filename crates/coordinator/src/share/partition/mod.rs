@@ -12,19 +12,24 @@
 mod acknowledge;
 mod acquire;
 mod dead_letters;
+mod marks;
+mod order;
 mod runs;
 #[cfg(test)]
 mod tests;
 mod write;
 
+use kalda_extensions::state::queue::{Marks, Pauses};
 use kalda_model::{MonotonicMs, Offset};
 
 pub use acknowledge::{Acknowledged, Acknowledgement};
 pub use acquire::{Acquired, Acquisition, Fetched, FetchedBatch, Wanted};
 pub use dead_letters::DeadLetters;
+pub use marks::Clock;
 pub use write::StateWrite;
 
 use super::{DeliveryState, StateBatch};
+use order::Lanes;
 use runs::{FetchId, Run, Runs, Settled, State};
 use write::Writing;
 
@@ -48,8 +53,12 @@ pub struct ShareSettings {
     pub unfinished_max: i64,
     /// Whether records go to a dead letter topic after the last attempt.
     pub has_dead_letters: bool,
-    /// `kalda.share.release.delay.ms`: how long a released record waits. A new leader does not know it.
+    /// `kalda.share.release.delay.ms`: how long a released record waits, unless the group has pauses.
     pub release_delay_ms: i64,
+    /// `kalda.share.retry.pauses`.
+    pub pauses: Pauses,
+    /// `kalda.share.order.by.key`.
+    pub is_ordered: bool,
 }
 
 /// The state of one partition for one share group.
@@ -76,6 +85,15 @@ pub struct SharePartition {
     writing: Option<Writing>,
     next_write: WriteId,
     next_fetch: FetchId,
+    /// The stored marks, with the changes that no delivery has caused.
+    marks: Marks,
+    /// Whether the stored marks may differ from these in the unwritten ranges.
+    resends_marks: bool,
+    /// The wall clock minus the monotonic clock.
+    wall_offset_ms: i64,
+    /// As far as it is known.
+    log_start: Offset,
+    lanes: Lanes,
 }
 
 impl SharePartition {
@@ -98,6 +116,11 @@ impl SharePartition {
             // Every test sees that the numbers repeat.
             next_write: WriteId(u16::MAX),
             next_fetch: FetchId(u32::MAX),
+            marks: Marks::default(),
+            resends_marks: false,
+            wall_offset_ms: 0,
+            log_start: Offset::ZERO,
+            lanes: Lanes::default(),
         };
         let mut batches = batches.to_vec();
         batches.sort_by_key(|batch| batch.first);
@@ -153,6 +176,9 @@ impl SharePartition {
         }
         for (first, last) in expired {
             self.give_up(first, last, settings);
+            self.pause(first, last, |deliveries| {
+                marks::due(now_ms, settings.pauses.after_ms(deliveries)?)
+            });
         }
         for (first, last) in delayed {
             self.runs.update(first, last, |_, run| run.state = State::Available);
@@ -195,6 +221,7 @@ impl SharePartition {
             });
             self.available_from = self.available_from.min(first);
         }
+        self.free_keys(first, last);
     }
 
     /// Called when the log starts later than before: the records before `log_start` are gone.
@@ -202,10 +229,25 @@ impl SharePartition {
         if log_start <= self.start {
             return;
         }
+        self.log_start = log_start;
         self.runs.remove_before(log_start);
         self.start = log_start;
         self.end = self.end.max(log_start);
+        self.fail_deleted();
+        self.free_keys(Offset::ZERO, log_start.plus(-1));
         self.advance_start();
+    }
+
+    /// Lets the available records wait until the time that `due` returns for their deliveries.
+    fn pause(&mut self, first: Offset, last: Offset, due: impl Fn(i16) -> Option<MonotonicMs>) {
+        let mut deadline_ms = self.next_deadline_ms;
+        self.runs.update(first, last, |_, run| {
+            if let Some(until_ms) = due(run.deliveries).filter(|_| run.state == State::Available) {
+                run.state = State::Delayed { until_ms };
+                deadline_ms = Some(deadline_ms.map_or(until_ms, |at_ms| at_ms.min(until_ms)));
+            }
+        });
+        self.next_deadline_ms = deadline_ms;
     }
 
     /// Makes records available again, or ends them after the last attempt.
@@ -249,5 +291,5 @@ fn after_attempt(deliveries: i16, settings: &ShareSettings) -> Settled {
 
 /// What becomes of a record that is not delivered again.
 fn rejected(settings: &ShareSettings) -> Settled {
-    if settings.has_dead_letters { Settled::Archiving } else { Settled::Archived }
+    if settings.has_dead_letters { Settled::Archiving } else { Settled::Failed }
 }

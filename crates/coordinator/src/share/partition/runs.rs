@@ -15,13 +15,17 @@ pub(super) enum State {
     Available,
     /// It can be delivered later.
     Delayed { until_ms: MonotonicMs },
+    /// It waits for another record of its key.
+    Blocked,
     /// A member has it, until the lock ends.
     Acquired { member: Member, until_ms: MonotonicMs },
     /// The acknowledgement of a member is being written.
     Settling { member: Member, until_ms: MonotonicMs, to: Settled, write: WriteId },
     /// It goes to the dead letter topic, and is done when it is there.
     Archiving,
-    /// It is never delivered again.
+    /// It has failed, and is done when its mark is stored.
+    Failing,
+    /// It is never delivered again, unless it has failed and an operator retries it.
     Done,
 }
 
@@ -32,18 +36,20 @@ pub(super) enum Settled {
     Accepted,
     Archiving,
     Archived,
+    Failed,
 }
 
 impl Settled {
     /// Whether no member gets the record after it.
     pub(super) fn is_done(self) -> bool {
-        matches!(self, Self::Accepted | Self::Archived)
+        matches!(self, Self::Accepted | Self::Archived | Self::Failed)
     }
 
     pub(super) fn state(self) -> State {
         match self {
             Self::Available => State::Available,
             Self::Archiving => State::Archiving,
+            Self::Failed => State::Failing,
             Self::Accepted | Self::Archived => State::Done,
         }
     }
@@ -72,10 +78,10 @@ impl Run {
     }
 
     /// Whether the records count as in flight. Those that a member has finished with do not, even before
-    /// that is stored: its next request shall get as many new ones.
+    /// that is stored: its next request shall get as many new ones. Neither do those that wait.
     fn is_open(&self) -> bool {
         match self.state {
-            State::Done => false,
+            State::Done | State::Failing | State::Delayed { .. } | State::Blocked => false,
             State::Settling { to, .. } => !to.is_done(),
             _ => true,
         }
@@ -88,9 +94,11 @@ impl Run {
                 State::Acquired { .. } | State::Settling { .. } => {
                     self.deliveries == other.deliveries && self.fetch == other.fetch
                 }
-                State::Available | State::Delayed { .. } | State::Archiving => {
-                    self.deliveries == other.deliveries
-                }
+                State::Available
+                | State::Delayed { .. }
+                | State::Blocked
+                | State::Archiving
+                | State::Failing => self.deliveries == other.deliveries,
             }
     }
 }
@@ -121,7 +129,6 @@ impl Runs {
         self.unfinished
     }
 
-    #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.all.len()
     }
@@ -160,6 +167,12 @@ impl Runs {
             return;
         }
         self.all.push_back((first, run));
+    }
+
+    /// Adds finished records before the first run.
+    pub(super) fn push_done_front(&mut self, first: Offset, last: Offset) {
+        self.all.push_front((first, Run::new(last, State::Done, 0)));
+        self.join(0, self.all.len().min(2));
     }
 
     /// Removes all runs before `start`, and cuts the one that contains it.

@@ -1,9 +1,10 @@
 //! Tests of the state machine: single rules and historical bugs, and random events with faults.
 
 mod bugs;
+mod queues;
 mod simulation;
 
-use kalda_model::{MonotonicMs, Offset};
+use kalda_model::{MonotonicMs, Offset, WallMs};
 use kalda_protocol::ErrorCode;
 
 use super::*;
@@ -15,7 +16,13 @@ pub(super) const RULES: ShareSettings = ShareSettings {
     unfinished_max: 100,
     has_dead_letters: false,
     release_delay_ms: 0,
+    pauses: Pauses::NONE,
+    is_ordered: false,
 };
+
+pub(super) fn clock(now_ms: i64) -> Clock {
+    Clock { now_ms: MonotonicMs(now_ms), wall_ms: WallMs(1_000_000 + now_ms) }
+}
 
 pub(super) const ANNA: Member = Member(1);
 pub(super) const BEN: Member = Member(2);
@@ -65,7 +72,7 @@ pub(super) fn take(
         if read.is_empty() {
             break;
         }
-        let fetched = Fetched { from, batches: &read, delayed: &[] };
+        let fetched = Fetched { from, batches: &read, delayed: &[], keys: &[] };
         partition.acquire(fetched, &mut acquisition, &RULES, now_ms);
     }
     acquisition.ranges().to_vec()
@@ -84,7 +91,7 @@ pub(super) fn acknowledge(
 
 /// Stores the next write, and returns it in short form.
 pub(super) fn store(partition: &mut SharePartition) -> String {
-    let Some(write) = partition.take_write() else { return "nothing".to_owned() };
+    let Some(write) = partition.take_write(&RULES, clock(0)) else { return "nothing".to_owned() };
     partition.on_written(write.id, true, &RULES, MonotonicMs(0));
     let word = |batch: &StateBatch| {
         format!(" {}-{}:{}*{}", batch.first, batch.last, batch.state.code(), batch.deliveries)
@@ -122,7 +129,7 @@ fn accepted_records_make_room_before_that_is_stored() {
     assert_eq!(words(&fetch(&mut partition, ANNA, &log, 100, 0)), "");
     acknowledge(&mut partition, ANNA, (0, 99), &[ACCEPT], 0).unwrap();
     assert_eq!(words(&fetch(&mut partition, ANNA, &log, 100, 0)), "100-199*1");
-    let write = partition.take_write().unwrap();
+    let write = partition.take_write(&RULES, clock(0)).unwrap();
     partition.on_written(write.id, false, &RULES, MonotonicMs(0));
     // ANNA has both batches now.
     acknowledge(&mut partition, ANNA, (0, 99), &[ACCEPT], 0).unwrap();
@@ -240,7 +247,7 @@ fn a_shorter_lock_does_not_change_which_records_lose_the_attempt() {
     let (mut partition, log) = (fresh(), [batch(0, 4), batch(5, 9)]);
     fetch(&mut partition, ANNA, &log, 5, 0);
     let wanted = Wanted { member: ANNA, records_max: 5, is_strict: false, range_len: 500 };
-    let fetched = Fetched { from: Offset(5), batches: &log[1..], delayed: &[] };
+    let fetched = Fetched { from: Offset(5), batches: &log[1..], delayed: &[], keys: &[] };
     let shorter = ShareSettings { lock_ms: 15_000, ..RULES };
     partition.acquire(fetched, &mut Acquisition::new(wanted), &shorter, MonotonicMs(10));
     partition.on_session_end(ANNA, &RULES);
@@ -253,7 +260,7 @@ fn all_reads_of_the_first_fetch_lose_the_attempt() {
     let wanted = Wanted { member: ANNA, records_max: 10, is_strict: false, range_len: 500 };
     let mut acquisition = Acquisition::new(wanted);
     for read in log[..2].chunks(1) {
-        let fetched = Fetched { from: read[0].first, batches: read, delayed: &[] };
+        let fetched = Fetched { from: read[0].first, batches: read, delayed: &[], keys: &[] };
         partition.acquire(fetched, &mut acquisition, &RULES, MonotonicMs(0));
     }
     fetch(&mut partition, ANNA, &log, 5, 0);
@@ -271,7 +278,7 @@ fn delayed_records_wait_and_others_do_not() {
         let from = partition.next_offset(&RULES).unwrap();
         let (batches, delayed) = ([batch(0, 4)], [(Offset(1), MonotonicMs(50))]);
         let batches = if from > Offset(4) { &[][..] } else { &batches };
-        let fetched = Fetched { from, batches, delayed: &delayed };
+        let fetched = Fetched { from, batches, delayed: &delayed, keys: &[] };
         partition.acquire(fetched, &mut acquisition, &RULES, MonotonicMs(now_ms));
         words(acquisition.ranges())
     };
@@ -282,7 +289,7 @@ fn delayed_records_wait_and_others_do_not() {
     // A released record waits too, if the group has a delay.
     let slow = ShareSettings { release_delay_ms: 100, ..RULES };
     acknowledge(&mut partition, ANNA, (1, 1), &[RELEASE], 60).unwrap();
-    let write = partition.take_write().unwrap();
+    let write = partition.take_write(&slow, clock(60)).unwrap();
     partition.on_written(write.id, true, &slow, MonotonicMs(60));
     assert_eq!(get(&mut partition, 159), "");
     assert_eq!(get(&mut partition, 160), "1-1*2");

@@ -1,8 +1,10 @@
 //! Stores the state at the share coordinator: one write at a time, which contains everything that
 //! changed since the previous one.
 
+use kalda_extensions::state::queue::Marks;
 use kalda_model::{MonotonicMs, Offset};
 
+use super::marks::{Clock, due_after_release};
 use super::runs::{Run, Settled, State};
 use super::{SharePartition, ShareSettings, WriteId, after_attempt};
 use crate::share::{DeliveryState, StateBatch};
@@ -18,6 +20,8 @@ pub struct StateWrite {
     pub done: i32,
     /// The records whose state has changed.
     pub batches: Vec<StateBatch>,
+    /// The marks that have changed.
+    pub marks: Option<Marks>,
 }
 
 /// The write without a response of the share coordinator.
@@ -26,26 +30,33 @@ pub(super) struct Writing {
     id: WriteId,
     start: Offset,
     ranges: Vec<(Offset, Offset)>,
+    /// The changes of the marks that count once it is stored.
+    marks: Marks,
+    /// The pauses of released records count from here.
+    begun_ms: MonotonicMs,
 }
 
 impl SharePartition {
     /// The next write, if one is necessary and none is under way.
-    pub fn take_write(&mut self) -> Option<StateWrite> {
+    pub fn take_write(&mut self, settings: &ShareSettings, clock: Clock) -> Option<StateWrite> {
         if self.writing.is_some() {
             return None;
         }
         let id = self.next_write;
         let is_done = |run: &Run| match run.state {
-            State::Done => true,
+            State::Done | State::Failing => true,
             State::Settling { to, write, .. } => write == id && to.is_done(),
             State::Available
             | State::Delayed { .. }
+            | State::Blocked
             | State::Acquired { .. }
             | State::Archiving => false,
         };
-        let unfinished = self.runs.iter().find(|(_, run)| !is_done(run));
+        // The stored start stays behind records that an operator has retried.
+        let from = self.written_start.unwrap_or(self.start);
+        let unfinished = self.runs.within(from, self.end.plus(-1)).find(|(_, run)| !is_done(run));
         let start = unfinished.map_or(self.end, |(first, _)| first);
-        if self.unwritten.is_empty() && self.written_start == Some(start) {
+        if self.unwritten.is_empty() && !self.resends_marks && self.written_start == Some(start) {
             return None;
         }
         let ranges = merged(std::mem::take(&mut self.unwritten));
@@ -64,8 +75,11 @@ impl SharePartition {
         let done: i64 = after.map(|(first, run)| run.last.0 - first.0 + 1).sum();
         let done = if self.is_unread { -1 } else { i32::try_from(done).unwrap_or(i32::MAX) };
         self.next_write = WriteId(id.0.wrapping_add(1));
-        self.writing = Some(Writing { id, start, ranges });
-        Some(StateWrite { id, start, done, batches })
+        self.note_clock(clock);
+        let of_runs = self.marks_of_runs(&ranges, settings, clock);
+        let marks = self.marks_to_write(&ranges, &of_runs);
+        self.writing = Some(Writing { id, start, ranges, marks: of_runs, begun_ms: clock.now_ms });
+        Some(StateWrite { id, start, done, batches, marks })
     }
 
     /// Called when the share coordinator has stored a write, or did not do so after all attempts.
@@ -79,15 +93,17 @@ impl SharePartition {
     ) {
         let Some(writing) = self.writing.take_if(|writing| writing.id == id) else { return };
         let mut deadline_ms = self.next_deadline_ms;
-        let delay_ms = settings.release_delay_ms;
         for (first, last) in &writing.ranges {
             self.runs.update((*first).max(self.start), *last, |_, run| {
                 let State::Settling { member, until_ms, to, write } = run.state else { return };
                 if write != id {
                     return;
                 }
-                run.state = if is_stored && to == Settled::Available && delay_ms > 0 {
-                    let until_ms = now_ms + delay_ms;
+                run.state = if is_stored
+                    && to == Settled::Available
+                    && let Some(until_ms) =
+                        due_after_release(writing.begun_ms, run.deliveries, settings)
+                {
                     deadline_ms = Some(deadline_ms.map_or(until_ms, |at_ms| at_ms.min(until_ms)));
                     State::Delayed { until_ms }
                 } else if is_stored {
@@ -105,7 +121,11 @@ impl SharePartition {
         self.has_archiving |= settings.has_dead_letters;
         if is_stored {
             self.written_start = Some(writing.start);
+            self.on_marks_stored(&writing.marks);
+            writing.ranges.iter().for_each(|(first, last)| self.free_keys(*first, *last));
         } else {
+            // The share coordinator may have stored it all the same.
+            self.resends_marks = true;
             self.unwritten.extend(writing.ranges);
         }
         self.advance_start();
@@ -116,16 +136,18 @@ impl SharePartition {
 /// the record does not count yet.
 fn stored(run: &Run) -> Option<(DeliveryState, i16)> {
     let (state, deliveries) = match run.state {
-        State::Available | State::Delayed { .. } => (DeliveryState::Available, run.deliveries),
+        State::Available | State::Delayed { .. } | State::Blocked => {
+            (DeliveryState::Available, run.deliveries)
+        }
         State::Acquired { .. } => (DeliveryState::Available, run.deliveries - 1),
         State::Archiving => (DeliveryState::Archiving, run.deliveries),
-        State::Done => (DeliveryState::Archived, run.deliveries),
+        State::Done | State::Failing => (DeliveryState::Archived, run.deliveries),
         State::Settling { to, .. } => {
             let state = match to {
                 Settled::Available => DeliveryState::Available,
                 Settled::Accepted => DeliveryState::Acknowledged,
                 Settled::Archiving => DeliveryState::Archiving,
-                Settled::Archived => DeliveryState::Archived,
+                Settled::Archived | Settled::Failed => DeliveryState::Archived,
             };
             (state, run.deliveries)
         }

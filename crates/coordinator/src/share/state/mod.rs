@@ -13,6 +13,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use kalda_extensions::state::queue::Marks;
 use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId, TopicId};
 use kalda_protocol::ErrorCode;
 
@@ -80,6 +81,7 @@ pub(super) struct ShareState {
     /// The number of records from `start` on that are done; -1 if unknown.
     done: i32,
     batches: Vec<StateBatch>,
+    marks: Marks,
     created_ms: i64,
 }
 
@@ -105,12 +107,23 @@ pub struct ShareStateShard {
 }
 
 impl ShareStateShard {
-    /// The first unfinished offset of a share partition, and the number of finished records after it, or -1.
-    /// `None` until its leader has chosen the first record.
+    /// The state of a share partition, without its batches and marks.
     #[must_use]
-    pub fn progress(&self, key: &ShareKeyOf) -> Option<(Offset, i32)> {
-        let state = &self.entries.get(key)?.state;
-        Some((state.start?, state.done))
+    pub fn summary(&self, key: &ShareKeyOf) -> Option<StoredShareState> {
+        let ShareState { state_epoch, leader_epoch, start, done, ref marks, .. } =
+            self.entries.get(key)?.state;
+        let failed =
+            marks.failed().map(|mark| mark.count()).fold(marks.forgotten, i64::saturating_add);
+        let first_failed = marks.failed().next().map_or(0, |mark| mark.first);
+        Some(StoredShareState {
+            state_epoch,
+            leader_epoch,
+            start,
+            done,
+            failed,
+            first_failed,
+            ..StoredShareState::default()
+        })
     }
 
     /// A coordinator that has not replayed its log yet.
@@ -238,6 +251,10 @@ impl ShareState {
         }
         let start = self.start.unwrap_or(Offset::ZERO);
         merge::merge(&mut self.batches, &update.batches, start);
+        if let Some(changes) = &update.marks {
+            changes.all().iter().for_each(|mark| self.marks.set(*mark));
+            self.marks.forgotten = changes.forgotten;
+        }
     }
 
     fn next_snapshot(&self) -> Self {

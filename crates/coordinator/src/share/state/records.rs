@@ -1,5 +1,6 @@
 //! Encodes and decodes the records of `__share_group_state`, in the format of Kafka 4.4.
 
+use kalda_extensions::state::queue::Marks;
 use kalda_model::{Offset, WallMs};
 use kalda_protocol::DecodeError;
 use kalda_protocol::stored::share::{
@@ -9,7 +10,7 @@ use kalda_protocol::stored::share::{
 use super::{ShareKeyOf, ShareState};
 use crate::decision::CoordinatorRecord;
 use crate::records::{ReplayError, decode_value, encode_value, record};
-use crate::share::{InvalidStateBatch, StateBatch};
+use crate::share::{InvalidStateBatch, StateBatch, encode_marks};
 
 /// The version of all values.
 const VERSION: i16 = 0;
@@ -29,6 +30,7 @@ pub(super) struct Update {
     pub(super) start: Option<Offset>,
     pub(super) done: i32,
     pub(super) batches: Vec<StateBatch>,
+    pub(super) marks: Option<Marks>,
 }
 
 /// Decodes a record. `None` for types that this version does not know.
@@ -48,6 +50,7 @@ pub(super) fn decode(
                     start: offset(value.start_offset),
                     done: value.delivery_complete_count,
                     batches: batches(&key.group_id, value.state_batches)?,
+                    marks: Marks::decode(&value.kalda_marks).unwrap_or_default(),
                     created_ms: value.create_timestamp,
                 }),
             };
@@ -62,6 +65,7 @@ pub(super) fn decode(
                 start: offset(value.start_offset),
                 done: value.delivery_complete_count,
                 batches: batches(&key.group_id, value.state_batches)?,
+                marks: Marks::decode(&value.kalda_marks),
             };
             let key = key_of(key.group_id, key.topic_id, key.partition);
             Ok(Some((key, Stored::Update(update))))
@@ -81,6 +85,7 @@ pub(super) fn snapshot(key: &ShareKeyOf, state: &ShareState, now_ms: WallMs) -> 
         create_timestamp: state.created_ms,
         write_timestamp: now_ms.0,
         state_batches: state.batches.iter().map(|batch| (*batch).into()).collect(),
+        kalda_marks: encode_marks(Some(&state.marks).filter(|marks| **marks != Marks::default())),
     };
     record(&snapshot_key(key), Some(encode_value(&value, VERSION)))
 }
@@ -92,6 +97,7 @@ pub(super) fn update(key: &ShareKeyOf, update: &Update) -> CoordinatorRecord {
         start_offset: update.start.map_or(-1, |start| start.0),
         delivery_complete_count: update.done,
         state_batches: update.batches.iter().map(|batch| (*batch).into()).collect(),
+        kalda_marks: encode_marks(update.marks.as_ref()),
     };
     let ShareKeyOf { group, topic_id, partition } = key.clone();
     let key = ShareUpdateKey { group_id: group, topic_id, partition };

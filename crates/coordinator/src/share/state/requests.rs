@@ -1,5 +1,6 @@
 //! Decides the requests about the state of one share partition.
 
+use kalda_extensions::state::queue::{Fate, Marks};
 use kalda_model::Offset;
 use kalda_protocol::ErrorCode;
 
@@ -54,6 +55,8 @@ pub struct WriteShareState {
     pub done: i32,
     /// The changed states.
     pub batches: Vec<StateBatch>,
+    /// The changed marks.
+    pub marks: Option<Marks>,
 }
 
 /// Deletes the state of a share partition.
@@ -76,6 +79,12 @@ pub struct StoredShareState {
     pub done: i32,
     /// The states from there on. Empty in a summary.
     pub batches: Vec<StateBatch>,
+    /// Empty in a summary.
+    pub marks: Marks,
+    /// The number of failed records. Only a summary needs it.
+    pub failed: i64,
+    /// The offset of the first of them.
+    pub first_failed: i64,
 }
 
 type Outcome<T> = Result<T, ErrorCode>;
@@ -88,6 +97,12 @@ impl ShardRequest<ShareStateShard> for InitializeShareState {
         if known.is_some_and(|state| self.state_epoch < state.state_epoch) {
             return shard.respond(asked.to, Err(ErrorCode::FencedStateEpoch));
         }
+        // The group gets the records from its new start on anyway.
+        let mut marks = Marks::default();
+        if let Some((known, start)) = known.zip(self.start) {
+            known.marks.within(Fate::Failed, 0, start.0 - 1).for_each(|mark| marks.set(mark));
+            marks.forgotten = known.marks.forgotten;
+        }
         let state = ShareState {
             snapshot_epoch: known.map_or(0, |state| state.snapshot_epoch.saturating_add(1)),
             state_epoch: self.state_epoch,
@@ -95,6 +110,7 @@ impl ShardRequest<ShareStateShard> for InitializeShareState {
             start: self.start,
             done: if self.start.is_some() { 0 } else { -1 },
             batches: Vec::new(),
+            marks,
             created_ms: asked.cx.wall_ms.0,
         };
         let record = records::snapshot(&self.key, &state, asked.cx.wall_ms);
@@ -118,7 +134,9 @@ impl ShardRequest<ShareStateShard> for ReadShareState {
         }
         let response = StoredShareState {
             leader_epoch: state.leader_epoch.max(self.leader_epoch),
-            ..summary(state, state.batches.clone())
+            batches: state.batches.clone(),
+            marks: state.marks.clone(),
+            ..shard.summary(&self.key).unwrap_or_default()
         };
         if self.leader_epoch <= state.leader_epoch {
             return shard.respond(asked.to, Ok(response));
@@ -130,6 +148,7 @@ impl ShardRequest<ShareStateShard> for ReadShareState {
             start: None,
             done: -1,
             batches: Vec::new(),
+            marks: None,
         };
         let record = records::update(&self.key, &update);
         shard.write(asked.to, Ok(response), vec![record])
@@ -140,8 +159,7 @@ impl ShardRequest<ShareStateShard> for ReadShareSummary {
     type Response = Outcome<Option<StoredShareState>>;
 
     fn decide(self, shard: &mut ShareStateShard, asked: Asked<'_, Self::Response>) -> Decision {
-        let state = shard.entries.get(&self.key).map(|entry| summary(&entry.state, Vec::new()));
-        shard.respond(asked.to, Ok(state))
+        shard.respond(asked.to, Ok(shard.summary(&self.key)))
     }
 }
 
@@ -164,6 +182,7 @@ impl ShardRequest<ShareStateShard> for WriteShareState {
             start: self.start,
             done: self.done,
             batches: self.batches,
+            marks: self.marks,
         };
         let record = if *updates >= shard.settings.updates_max {
             let mut next = state.next_snapshot();
@@ -204,9 +223,4 @@ impl ShareStateShard {
         let responses = vec![to.with(response)];
         Decision { records, responses, after: self.last_replayed, ..Decision::default() }
     }
-}
-
-fn summary(state: &ShareState, batches: Vec<StateBatch>) -> StoredShareState {
-    let ShareState { state_epoch, leader_epoch, start, done, .. } = *state;
-    StoredShareState { state_epoch, leader_epoch, start, done, batches }
 }

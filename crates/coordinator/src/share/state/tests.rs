@@ -78,6 +78,7 @@ impl Harness {
             start: Some(Offset(start)),
             done: 2,
             batches: vec![accepted],
+            marks: None,
         })
     }
 }

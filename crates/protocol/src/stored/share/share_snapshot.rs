@@ -28,6 +28,9 @@ pub struct ShareSnapshotValue {
     pub create_timestamp: i64,
     pub write_timestamp: i64,
     pub state_batches: Vec<StateBatch>,
+    /// The failed records, and those that wait for an attempt.
+    #[tag(10000)]
+    pub kalda_marks: bytes::Bytes,
 }
 
 /// One of [`ShareSnapshotValue::state_batches`].

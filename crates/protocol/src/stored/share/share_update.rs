@@ -25,6 +25,9 @@ pub struct ShareUpdateValue {
     #[default(-1)]
     pub delivery_complete_count: i32,
     pub state_batches: Vec<StateBatch>,
+    /// Changes of the failed records and of those that wait for an attempt.
+    #[tag(10000)]
+    pub kalda_marks: bytes::Bytes,
 }
 
 /// One of [`ShareUpdateValue::state_batches`].

@@ -2,7 +2,6 @@
 //! that it leads as share groups read them.
 
 pub(crate) mod dead_letters;
-mod delayed;
 pub(crate) mod partition;
 pub(crate) mod partitions;
 pub(crate) mod persister;
@@ -10,6 +9,7 @@ pub(crate) mod prune;
 pub(crate) mod reading;
 pub(crate) mod rules;
 pub(crate) mod sessions;
+mod waits;
 
 use std::sync::Arc;
 use std::time::Duration;

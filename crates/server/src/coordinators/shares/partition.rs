@@ -5,12 +5,14 @@
 //! locked, and never across an await. A task writes the state to the share coordinator, one write at
 //! a time, for as long as there are changes.
 
+mod failed;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kalda_coordinator::share::partition::{
-    Acknowledged, Acknowledgement, Acquired, Acquisition, DeadLetters, Fetched as ReadRecords,
-    FetchedBatch, Member, SharePartition, StateWrite, WriteId,
+    Acknowledged, Acknowledgement, Acquired, Acquisition, Clock, DeadLetters,
+    Fetched as ReadRecords, FetchedBatch, Member, SharePartition, StateWrite, WriteId,
 };
 use kalda_coordinator::share::{ReadShareState, ShareKeyOf, WriteShareState};
 use kalda_metadata::Image;
@@ -29,6 +31,7 @@ use tokio::sync::{OnceCell, oneshot};
 
 use super::reading::{Sizes, look_into};
 use super::rules::GroupRules;
+use super::waits::Waits;
 use super::{dead_letters, persister};
 use crate::coordinators::Coordinators;
 use crate::node::uncached::{Pages, swap_errors};
@@ -137,8 +140,10 @@ impl LivePartition {
                 Some(start) => start,
                 None => self.first_offset(coordinators).await?,
             };
+            let mut partition = SharePartition::load(stored.start, start, &stored.batches);
+            partition.resume(stored.marks, clock(coordinators));
             Ok(Mutex::new(State {
-                partition: SharePartition::load(stored.start, start, &stored.batches),
+                partition,
                 state_epoch: stored.state_epoch,
                 sizes: Sizes::default(),
                 is_writing: false,
@@ -249,7 +254,7 @@ impl LivePartition {
                     Some(damaged) => {
                         let (first, last) = (damaged.start, damaged.end.plus(-1));
                         let lost = FetchedBatch { first, last, is_hidden: true };
-                        let found = ReadRecords { from, batches: &[lost], delayed: &[] };
+                        let found = ReadRecords { from, batches: &[lost], delayed: &[], keys: &[] };
                         state.partition.acquire(found, acquisition, &rules.partition, now_ms);
                         continue;
                     }
@@ -262,10 +267,10 @@ impl LivePartition {
             let looked = match read.uncached.clone() {
                 Some(uncached) => Err(uncached),
                 None => pages
-                    .allow(|| look_into(&read, rules, (now_ms, coordinators.node.clock.wall_ms())))
+                    .allow(|| look_into(&read, rules, clock(coordinators)))
                     .map_err(|uncached| read.records().rest_from(uncached)),
             };
-            let (batches, delayed) = match looked {
+            let (batches, Waits { delayed, keys }) = match looked {
                 Ok(looked) => looked.map_err(|_| ErrorCode::KafkaStorageError)?,
                 Err(uncached) => {
                     missed = Some(uncached);
@@ -278,7 +283,8 @@ impl LivePartition {
             }
             state.sizes = batches.sizes();
             let before = acquisition.ranges().last().map(|range| range.last);
-            let found = ReadRecords { from, batches: &batches.batches, delayed: &delayed };
+            let found =
+                ReadRecords { from, batches: &batches.batches, delayed: &delayed, keys: &keys };
             state.partition.acquire(found, acquisition, &rules.partition, now_ms);
             let is_new = |range: &&Acquired| before.is_none_or(|before| range.last > before);
             let mut new = acquisition.ranges().iter().filter(is_new);
@@ -489,7 +495,8 @@ impl LivePartition {
         if state.is_writing {
             return;
         }
-        if let Some(write) = state.partition.take_write() {
+        let rules = GroupRules::of(coordinators, &coordinators.node.image(), &self.key.group);
+        if let Some(write) = state.partition.take_write(&rules.partition, clock(coordinators)) {
             state.is_writing = true;
             let (partition, coordinators) = (Arc::clone(self), Arc::clone(coordinators));
             spawn_local(async move { partition.write_all(&coordinators, write).await });
@@ -507,6 +514,7 @@ impl LivePartition {
                 start: Some(write.start),
                 done: write.done,
                 batches: write.batches,
+                marks: write.marks,
             };
             let stored =
                 persister::ask(coordinators, request).await.map_err(|error| self.refused(error));
@@ -524,7 +532,9 @@ impl LivePartition {
                 let _gone = sender.send(stored);
             }
             state.wake_if_available();
-            let next = if stored.is_ok() { state.partition.take_write() } else { None };
+            let next = stored
+                .ok()
+                .and_then(|()| state.partition.take_write(&rules.partition, clock(coordinators)));
             let Some(next) = next else {
                 state.is_writing = false;
                 if stored.is_ok() {
@@ -536,6 +546,11 @@ impl LivePartition {
             write = next;
         }
     }
+}
+
+fn clock(coordinators: &Coordinators) -> Clock {
+    let clock = &coordinators.node.clock;
+    Clock { now_ms: clock.monotonic_ms(), wall_ms: clock.wall_ms() }
 }
 
 impl State {

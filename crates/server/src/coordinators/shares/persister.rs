@@ -10,8 +10,9 @@ use kalda_coordinator::Caller;
 use kalda_coordinator::ShardRequest;
 use kalda_coordinator::share::{
     DeleteShareState, InitializeShareState, ReadShareState, ReadShareSummary, ShareKeyOf,
-    ShareStateShard, StateBatch, StoredShareState, WriteShareState,
+    ShareStateShard, StateBatch, StoredShareState, WriteShareState, encode_marks,
 };
+use kalda_extensions::state::queue::Marks;
 use kalda_model::{BrokerId, Offset};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::{
@@ -175,6 +176,8 @@ impl StateRequest for ReadShareState {
             start: from_wire(state.start_offset),
             done: -1,
             batches: batches.map_err(|_| ErrorCode::UnknownServerError)?,
+            marks: Marks::decode(&state.kalda_marks).unwrap_or_default(),
+            ..StoredShareState::default()
         })
     }
 }
@@ -208,7 +211,9 @@ impl StateRequest for ReadShareSummary {
             leader_epoch: state.leader_epoch,
             start: from_wire(state.start_offset),
             done: state.delivery_complete_count,
-            batches: Vec::new(),
+            failed: state.kalda_failed,
+            first_failed: state.kalda_first_failed,
+            ..StoredShareState::default()
         }))
     }
 }
@@ -228,6 +233,7 @@ impl StateRequest for WriteShareState {
             start_offset: wire(self.start),
             delivery_complete_count: self.done,
             state_batches: self.batches.iter().map(|batch| (*batch).into()).collect(),
+            kalda_marks: encode_marks(self.marks.as_ref()),
         };
         let topic =
             write::WriteStateData { topic_id: self.key.topic_id, partitions: vec![partition] };

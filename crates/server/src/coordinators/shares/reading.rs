@@ -4,13 +4,14 @@ use std::collections::HashSet;
 use std::io;
 use std::ops::Range;
 
-use kalda_coordinator::share::partition::FetchedBatch;
-use kalda_model::{MonotonicMs, Offset, ProducerId, WallMs};
+use kalda_coordinator::share::partition::{Clock, FetchedBatch};
+use kalda_model::{Offset, ProducerId};
 use kalda_partitions::hosted::{FetchedRecords, Records};
 use kalda_records::{BatchView, ControlType};
 use kalda_storage::Placed;
 
-use super::{GroupRules, delayed};
+use super::GroupRules;
+use super::waits::Waits;
 
 /// The most that is read at once.
 const READ_BYTES_MAX: usize = 1024 * 1024;
@@ -90,18 +91,18 @@ impl Batches {
     }
 }
 
-/// The batches that were read, and the records in them whose time has not come.
+/// The batches that were read, and what their records may have to wait for.
 pub(super) fn look_into(
     read: &FetchedRecords,
     rules: &GroupRules,
-    (now_ms, wall_ms): (MonotonicMs, WallMs),
-) -> io::Result<(Batches, Vec<(Offset, MonotonicMs)>)> {
+    clock: Clock,
+) -> io::Result<(Batches, Waits)> {
     let batches = Batches::of(read)?;
-    let delayed = match rules.has_delayed_records {
-        true => delayed::records(&read.records().read()?, now_ms, wall_ms),
-        false => Vec::new(),
+    let waits = match rules.has_delayed_records || rules.partition.is_ordered {
+        true => Waits::of(&read.records().read()?, rules.has_delayed_records, clock),
+        false => Waits::default(),
     };
-    Ok((batches, delayed))
+    Ok((batches, waits))
 }
 
 fn is_abort(marker: &Records) -> io::Result<bool> {

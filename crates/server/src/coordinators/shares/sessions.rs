@@ -132,6 +132,11 @@ impl ShareSessions {
         Ok(Opened { number: session.number, partitions })
     }
 
+    /// Whether a member of the group has a session.
+    pub(super) fn has_group(&self, group: &str) -> bool {
+        self.all.lock().by_member.keys().any(|member| *member.group == *group)
+    }
+
     /// Removes the session of a member: any, or only the one with this id. Returns the number of the
     /// member, and whether the group has other sessions on this broker.
     fn remove(&self, member: &MemberOf, id: Option<SessionId>) -> Option<(Member, bool)> {

@@ -77,6 +77,27 @@ pub(crate) async fn note_move(
     }
 }
 
+/// Notes the deletion of a group that had the offsets `old`.
+pub(crate) async fn note_deleted_group(cx: &RequestContext, group: &str, old: Offsets) {
+    let seek = |((topic, index), offset): (&(String, i32), &i64)| {
+        command(
+            "group seek",
+            &[group],
+            ["--new".to_owned(), format!("--topic={topic}:{index}"), format!("--to={offset}")],
+        )
+    };
+    let undo = old.iter().filter(|(_, offset)| **offset >= 0).map(seek).collect();
+    let places = Vec::from_iter(
+        old.iter().map(|((topic, index), offset)| format!("{topic}-{index} {offset}")),
+    );
+    let text = format!(
+        "deleted the group {group}{}{}",
+        if old.is_empty() { "" } else { ": " },
+        places.join(", ")
+    );
+    note(&cx.broker, &cx.caller, Change::new(Kind::Offsets, &text, undo)).await;
+}
+
 /// Notes a change that no command reverses.
 pub(crate) async fn note_text(cx: &RequestContext, text: &str) {
     note(&cx.broker, &cx.caller, Change::new(Kind::Offsets, text, Vec::new())).await;

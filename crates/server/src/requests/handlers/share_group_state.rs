@@ -5,8 +5,9 @@
 
 use kalda_coordinator::share::{
     DeleteShareState, InitializeShareState, ReadShareState, ReadShareSummary, ShareKeyOf,
-    StateBatch, StoredShareState, WriteShareState,
+    StateBatch, StoredShareState, WriteShareState, encode_marks,
 };
+use kalda_extensions::state::queue::Marks;
 use kalda_model::TopicId;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::{
@@ -96,6 +97,9 @@ impl Handle for read::ReadShareGroupStateRequest {
                 state_epoch: state.state_epoch,
                 start_offset: wire(state.start),
                 state_batches: state.batches.into_iter().map(Into::into).collect(),
+                kalda_marks: encode_marks(
+                    Some(&state.marks).filter(|marks| **marks != Marks::default()),
+                ),
             }
         };
         let topic = |(topic_id, partitions): (_, Vec<_>)| {
@@ -120,6 +124,7 @@ impl Handle for write::WriteShareGroupStateRequest {
                 start: from_wire(asked.start_offset),
                 done: asked.delivery_complete_count,
                 batches,
+                marks: Marks::decode(&asked.kalda_marks),
             });
             (asked.partition, request.map_err(|_| ErrorCode::InvalidRequest))
         };
@@ -172,6 +177,8 @@ impl Handle for summary::ReadShareGroupStateSummaryRequest {
                 leader_epoch: state.leader_epoch,
                 start_offset: wire(state.start),
                 delivery_complete_count: state.done,
+                kalda_failed: state.failed,
+                kalda_first_failed: state.first_failed,
             }
         };
         let topic = |(topic_id, partitions): (_, Vec<_>)| {

@@ -173,6 +173,10 @@ families! { ALL;
         "The setting kalda.lag.alert.ms in seconds, if the group has it.";
     SHARE_START: Gauge "kalda_sharegroup_start_offset" ["consumergroup", "topic", "partition"] "records",
         "Offset of the first record that a share group has not finished.";
+    SHARE_FAILED: Gauge "kalda_sharegroup_failed_records" ["consumergroup", "topic", "partition"] "records",
+        "Failed records of a share group that were neither retried nor dropped, if there are any.";
+    SHARE_FAILED_LEFT: Gauge "kalda_sharegroup_failed_retention_seconds" ["consumergroup", "topic", "partition"] "seconds",
+        "Time until retention.ms can delete the first of these records. It is 0 if that record is gone.";
 
     DISK_TOTAL: Gauge "kalda_log_dir_total_bytes" ["path"] "bytes",
         "Size of the file system of a log directory.";

@@ -13,11 +13,13 @@ use kalda_model::TopicId;
 use super::families::{
     GROUP_GENERATION, GROUP_LAG, GROUP_LAG_RECORDS, GROUP_LAG_SECONDS, GROUP_LAG_SUM,
     GROUP_LAG_UNKNOWN, GROUP_MEMBERS, GROUP_OFFSET, GROUP_OFFSET_SUM, GROUP_STATE,
-    GROUP_THRESHOLD_RECORDS, GROUP_THRESHOLD_SECONDS, GROUP_UNREAD, SHARE_START,
+    GROUP_THRESHOLD_RECORDS, GROUP_THRESHOLD_SECONDS, GROUP_UNREAD, SHARE_FAILED,
+    SHARE_FAILED_LEFT, SHARE_START,
 };
 use super::lag::{Lags, Position};
 use super::shares;
 use crate::requests::broker::Broker;
+use crate::start::metadata_publisher::settings;
 
 /// A group, and its part of the positions.
 struct Group {
@@ -33,6 +35,15 @@ struct Group {
 pub(super) struct Groups {
     groups: Vec<Group>,
     positions: Vec<Position>,
+    failed: Vec<Failed>,
+}
+
+/// The failed records of a share group in a partition.
+struct Failed {
+    /// The position of the first of them, which follows those of all groups.
+    position: usize,
+    count: i64,
+    retention_ms: Option<i64>,
 }
 
 /// The topics of a group by name, with the place of the group in each partition that it reads.
@@ -49,12 +60,24 @@ impl Groups {
                 summaries.extend(summary.map(|summary| (id, summary)));
             }
         }
-        let starts = shares::starts(broker, image, &lags.peers, &summaries).await;
+        let (starts, failed) = shares::starts(broker, image, &lags.peers, &summaries).await;
         let mut seen = Self::default();
         for (at, (id, summary)) in summaries.into_iter().enumerate() {
             let reading =
                 reading(image, &summary, |topic, index| starts.get(&(at, topic, index)).copied());
             seen.add(image, &id, summary, reading);
+        }
+        for ((group, topic, index), shares::Failed { count, first }) in failed {
+            let Some(topic) = image.topics.by_id(topic) else { continue };
+            let (source, next) = (image.source_of(topic), Next::At { offset: first, finished: 0 });
+            let labels = seen.groups[group]
+                .labels
+                .with("topic", &topic.name)
+                .with_number("partition", index.into());
+            let retention_ms = Some(settings(&broker.node, image, &source.name).log.retention_ms)
+                .filter(|ms| *ms >= 0);
+            seen.failed.push(Failed { position: seen.positions.len(), count, retention_ms });
+            seen.positions.push(Position::new(labels, (source.id, index), Some(next)));
         }
         lags.find(broker, image, &mut seen.positions).await;
         seen
@@ -93,6 +116,7 @@ impl Groups {
         self.of_groups(page, &GROUP_LAG_UNKNOWN, |group| {
             Some(total(&self.positions[group.positions.clone()]).unknown)
         });
+        self.write_failed(page);
         let committed = |group: &Group, at: &Position| at.stored().filter(|_| !group.is_share());
         // As in kafka_exporter: only from a commit, and with the records that are deleted.
         let after_commit =
@@ -113,6 +137,26 @@ impl Groups {
         self.of_topics(page, &GROUP_UNREAD, |group, all| {
             total(all).exact().filter(|_| !group.is_share() && group.summary.offsets.is_empty())
         });
+    }
+
+    fn write_failed(&self, page: &mut Page) {
+        page.family(&SHARE_FAILED);
+        for Failed { position, count, .. } in &self.failed {
+            page.value(&self.positions[*position].labels, *count);
+        }
+        page.family(&SHARE_FAILED_LEFT);
+        for Failed { position, retention_ms, .. } in &self.failed {
+            let first = &self.positions[*position];
+            let left_ms = retention_ms
+                .zip(first.lag_ms)
+                .map(|(retention_ms, age_ms)| (retention_ms - age_ms).max(0));
+            let is_gone = first.stored().is_some_and(|offset| offset < first.offset.0);
+            is_gone
+                .then_some(0)
+                .or(left_ms)
+                .into_iter()
+                .for_each(|ms| page.value(&first.labels, seconds(ms)));
+        }
     }
 
     fn of_groups<V: Into<Value>>(

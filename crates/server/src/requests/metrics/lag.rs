@@ -51,7 +51,7 @@ pub(super) struct Position {
     /// Where the group continues, if that is known.
     next: Option<Next>,
     /// The offset of that record, once the log is known.
-    offset: Offset,
+    pub(super) offset: Offset,
     /// The end of the partition, if that is known.
     pub(super) end: Option<i64>,
     /// The records that the group has to read, if both are known.

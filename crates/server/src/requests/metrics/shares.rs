@@ -19,17 +19,24 @@ use crate::requests::broker::Broker;
 
 /// The index of a group, a topic and a partition.
 type Key = (usize, TopicId, i32);
-/// The start offset and the finished records after it. Both are -1 before the first fetch.
-type Stored = (i64, i32);
+/// The start offset and the finished records after it, which are -1 before the first fetch, and the failed records.
+type Stored = (i64, i32, Failed);
 type Topics = BTreeMap<TopicId, Vec<PartitionData>>;
 
-/// The places of the share groups among `groups`. Those that are unknown are left out.
+/// The failed records of a share group in a partition.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Failed {
+    pub(super) count: i64,
+    pub(super) first: i64,
+}
+
+/// The places of the share groups among `groups`, and their failed records. Those that are unknown are left out.
 pub(super) async fn starts(
     broker: &Arc<Broker>,
     image: &Image,
     peers: &Arc<Peers>,
     groups: &[(String, GroupSummary)],
-) -> BTreeMap<Key, Next> {
+) -> (BTreeMap<Key, Next>, Vec<(Key, Failed)>) {
     let coordinators = &broker.coordinators;
     let mut stored: Vec<(Key, Stored)> = Vec::new();
     let mut elsewhere = BTreeMap::<BrokerId, BTreeMap<(usize, String), Topics>>::new();
@@ -39,7 +46,9 @@ pub(super) async fn starts(
             match coordinators.shares.leader_of(coordinators, &key.text()) {
                 Ok(leader) if leader == broker.node.id => {
                     let found = coordinators.shares.observe(coordinators, &key.text(), |shard| {
-                        shard.progress(&key).map_or((-1, -1), |(start, done)| (start.0, done))
+                        let state = shard.summary(&key).unwrap_or_default();
+                        let failed = Failed { count: state.failed, first: state.first_failed };
+                        state.start.map_or((-1, -1, failed), |start| (start.0, state.done, failed))
                     });
                     stored.extend(found.map(|found| ((at, topic_id, partition), found)));
                 }
@@ -60,7 +69,9 @@ pub(super) async fn starts(
         asked.spawn(ask(Arc::clone(broker), Arc::clone(peers), leader, groups));
     }
     stored.extend(asked.join_all().await.into_iter().flatten());
-    let next = |(key, (offset, finished)): (Key, Stored)| {
+    let failed = stored.iter().map(|(key, (.., failed))| (*key, *failed));
+    let failed = failed.filter(|(_, failed)| failed.count > 0).collect();
+    let next = |(key, (offset, finished, _)): (Key, Stored)| {
         if offset >= 0 {
             return Some((key, Next::At { offset, finished: finished.max(0).into() }));
         }
@@ -71,7 +82,7 @@ pub(super) async fn starts(
             Next::of_share_reset(image.configs.value(&resource, SHARE_RESET).unwrap_or("latest"))?,
         ))
     };
-    stored.into_iter().filter_map(next).collect()
+    (stored.into_iter().filter_map(next).collect(), failed)
 }
 
 /// Sends one request for each group, until the time is over.
@@ -94,7 +105,11 @@ async fn ask(
                 found.extend(valid.map(|state| {
                     (
                         (at, topic.topic_id, state.partition),
-                        (state.start_offset, state.delivery_complete_count),
+                        (
+                            state.start_offset,
+                            state.delivery_complete_count,
+                            Failed { count: state.kalda_failed, first: state.kalda_first_failed },
+                        ),
                     )
                 }));
             }

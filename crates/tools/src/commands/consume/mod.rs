@@ -264,7 +264,9 @@ impl Printer {
         for record in &records[..count] {
             line.clear();
             let decoded = match self.decodes {
-                true => Some(with_schema::decoded(&self.schemas, record).await?),
+                true => Some(
+                    with_schema::decoded(&self.schemas, record).await.map_err(Failure::Message)?,
+                ),
                 false => None,
             };
             let decoded = self.serdes.unpack(record, decoded)?;

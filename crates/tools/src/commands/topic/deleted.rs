@@ -1,6 +1,5 @@
 //! `kalda topic undelete`, `topic purge` and `topic list --deleted`.
 
-use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Admin, ErrorCode};
 use kalda_moves::deleted::{self, Deleted};
 use kalda_moves::denials::{self, Denials, Names};
@@ -83,7 +82,7 @@ async fn named(request: &Request, admin: &Admin) -> Outcome<Vec<Deleted>> {
 fn undelete(request: &Request) -> Outcome {
     let (parsed, old) = (&request.parsed, request.name());
     let name = parsed.value("as")?.unwrap_or(old);
-    let topic = request.connected(async |client| {
+    let (topic, unserved) = request.connected(async |client| {
         let admin = client.admin();
         let topic = match <[Deleted; 1]>::try_from(named(request, &admin).await?) {
             Ok([topic]) => topic,
@@ -95,28 +94,36 @@ fn undelete(request: &Request) -> Outcome {
         match topic.check(&admin, name).await {
             Err(error) if error.has_code(ErrorCode::TopicAlreadyExists) => {
                 return Err(Failure::Message(format!(
-                    "There is another topic {name}, which a client may have created. Add --as NAME to bring the deleted one back beside it."
+                    "There is another topic {name}, which a client may have created. Choose a free name for the deleted one with --as NAME."
                 )));
             }
             checked => checked?,
         }
         if !topic.lacks().is_empty() && !parsed.has("partial") {
             return Err(Failure::Message(format!(
-                "{old} cannot be brought back whole: {}. With --partial, these partitions begin empty.",
+                "{old} cannot be brought back whole: {}. With --partial, these partitions begin empty. Then move the groups that read them with `kalda group seek`.",
                 topic.lacks().join("; ")
             )));
         }
         let denials = protection(&admin, Names { original: old, copy: name }).await?;
-        if !request.is_dry_run() {
-            denials.create(&admin, &|note| complain!("{note}")).await?;
-            topic.undelete(&admin, name).await?;
+        if request.is_dry_run() {
+            return Ok((topic, Vec::new()));
         }
-        Ok(topic)
+        denials.create(&admin, &|note| complain!("{note}")).await?;
+        topic.undelete(&admin, name).await?;
+        let unserved = topic.unserved(&admin, name).await;
+        Ok((topic, unserved))
     })?;
     let open = topic.open_transactions().into_iter().map(|(index, offset)| {
-        format!("partition {index}: the outcome of the transaction from offset {offset} is unknown. If it has ended since the deletion, `kalda doctor` shows it as hanging")
+        format!("partition {index}: the transactions that were open from offset {offset} on count as aborted in this topic, whatever their outcome in others")
     });
-    let lacks = Vec::from_iter(topic.lacks().into_iter().chain(open));
+    let unserved = unserved.iter().map(|at| {
+        format!(
+            "partition {}: its leader does not serve the records. Its log may name the cause",
+            at.partition
+        )
+    });
+    let lacks = Vec::from_iter(topic.lacks().into_iter().chain(open).chain(unserved));
     let what = if name == old { format!("topic {old}") } else { format!("topic {old} as {name}") };
     request.report(
         ["Undeleted", "undelete"],
@@ -151,7 +158,9 @@ fn purge(request: &Request) -> Outcome {
     request.connected(async |client| {
         let admin = client.admin();
         let all = named(request, &admin).await?;
-        request.check_right(&admin, Operation::Delete, (ResourceKind::Topic, name)).await?;
+        for topic in &all {
+            topic.check_purge(&admin).await?;
+        }
         request.confirm(&format!("Purge the deleted topic {name} for good"))?;
         let is_complete = request.is_dry_run() || purge_all(&admin, &all).await?;
         request.report(

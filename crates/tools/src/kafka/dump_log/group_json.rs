@@ -177,7 +177,7 @@ fn omit_defaults(json: &mut Value) {
     ];
     match json {
         Value::Object(fields) => {
-            fields.remove("kaldaDescription");
+            fields.retain(|name, _| !name.starts_with("kalda"));
             fields.retain(|name, value| !tagged.iter().any(|(tag, it)| name == tag && value == it));
             fields.values_mut().for_each(omit_defaults);
         }

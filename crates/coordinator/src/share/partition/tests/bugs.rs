@@ -44,7 +44,7 @@ fn a_late_write_does_not_revive_deleted_records() {
     let (mut partition, log) = (fresh(), [batch(0, 9)]);
     fetch(&mut partition, ANNA, &log, 500, 0);
     acknowledge(&mut partition, ANNA, (0, 9), &[RELEASE], 0).unwrap();
-    let write = partition.take_write().unwrap();
+    let write = partition.take_write(&RULES, clock(0)).unwrap();
     partition.on_log_start(Offset(5));
     partition.on_written(write.id, true, &RULES, MonotonicMs(0));
     assert_eq!(partition.start(), Offset(5));
@@ -64,7 +64,7 @@ fn a_lock_that_ends_during_a_failing_write_is_over() {
     assert_eq!(words(&fetch(&mut partition, ANNA, &log, 500, 10)), "0-0*5");
     acknowledge(&mut partition, ANNA, (0, 0), &[RENEW], 10).unwrap();
     acknowledge(&mut partition, ANNA, (0, 0), &[RELEASE], 10).unwrap();
-    let write = partition.take_write().unwrap();
+    let write = partition.take_write(&RULES, clock(0)).unwrap();
     partition.on_written(write.id, false, &RULES, MonotonicMs(40_000));
     assert_eq!(
         words(&fetch(&mut partition, BEN, &log, 500, 40_000)),
@@ -117,7 +117,7 @@ fn dead_letters_survive_a_leader_change() {
     fetch(&mut partition, ANNA, &[batch(0, 1)], 500, 0);
     let reject = Acknowledgement { first: Offset(0), last: Offset(1), types: &[REJECT] };
     partition.acknowledge(ANNA, &[reject], &with_letters, MonotonicMs(0)).unwrap();
-    let write = partition.take_write().unwrap();
+    let write = partition.take_write(&RULES, clock(0)).unwrap();
     assert_eq!(write.batches[0].state, DeliveryState::Archiving);
     partition.on_written(write.id, true, &with_letters, MonotonicMs(0));
     let mut next = SharePartition::load(Some(write.start), Offset(0), &write.batches);

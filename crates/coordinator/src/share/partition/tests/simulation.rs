@@ -200,7 +200,7 @@ impl Run {
     /// Ends the write under way, or begins one.
     fn write(&mut self, is_stored: bool) {
         let Some(write) = self.writing.take() else {
-            self.writing = self.partition.take_write();
+            self.writing = self.partition.take_write(&RULES, clock(0));
             return;
         };
         self.partition.on_written(write.id, is_stored, &RULES, MonotonicMs(self.now_ms));

@@ -1,0 +1,229 @@
+//! Keeps the marks of failed and waiting records, and retries failed ones.
+//! See `docs/decisions/0063-a-queue-marks-its-records.md`.
+
+use kalda_extensions::state::queue::{Fate, Mark, Marks};
+use kalda_model::{MonotonicMs, Offset, WallMs};
+
+use super::runs::{Settled, State};
+use super::{SharePartition, ShareSettings, WriteId};
+
+/// The most marks of failed records. Of older ones, only their number stays.
+const FAILED_MAX: usize = 10_000;
+/// Two clocks are never read at the same time. Marks join only if their times are equal.
+const JITTER_MS: i64 = 20;
+
+/// Both clocks at one moment.
+#[derive(Clone, Copy, Debug)]
+pub struct Clock {
+    /// For locks and pauses.
+    pub now_ms: MonotonicMs,
+    /// For the times that another leader reads.
+    pub wall_ms: WallMs,
+}
+
+/// The end of a pause. A long one ends up to 3 % later, so that neighbouring records share their run.
+pub(super) fn due(now_ms: MonotonicMs, pause_ms: i64) -> Option<MonotonicMs> {
+    // No pause that a setting allows may overflow.
+    let pause_ms = pause_ms.min(1 << 50);
+    let step_ms = if pause_ms < 1_000 { 1 } else { pause_ms / 32 };
+    (pause_ms > 0).then(|| MonotonicMs((now_ms.0 + pause_ms + step_ms - 1) / step_ms * step_ms))
+}
+
+/// The end of the pause of a record that a member has released.
+pub(super) fn due_after_release(
+    now_ms: MonotonicMs,
+    deliveries: i16,
+    settings: &ShareSettings,
+) -> Option<MonotonicMs> {
+    due(now_ms, settings.pauses.after_ms(deliveries).unwrap_or(settings.release_delay_ms))
+}
+
+impl SharePartition {
+    /// Completes [`Self::load`] with the stored marks.
+    pub fn resume(&mut self, marks: Marks, clock: Clock) {
+        self.note_clock(clock);
+        for mark in marks.within(Fate::Waiting, 0, i64::MAX) {
+            let (first, last, due_ms) = (
+                Offset(mark.first),
+                Offset(mark.last),
+                MonotonicMs(mark.at_ms - self.wall_offset_ms),
+            );
+            self.reopen(first, last, mark.deliveries);
+            self.pause(first, last, |_| Some(due_ms).filter(|due_ms| *due_ms > clock.now_ms));
+        }
+        self.marks = marks;
+    }
+
+    /// The failed records.
+    #[must_use]
+    pub fn failed(&self) -> Marks {
+        let mut failed = Marks::default();
+        self.marks.failed().for_each(|mark| failed.set(mark));
+        failed.forgotten = self.marks.forgotten;
+        failed
+    }
+
+    /// Gives the failed records among these new attempts. Returns them, and the write that stores that.
+    pub fn retry(&mut self, ranges: &[(i64, i64)], log_start: Offset) -> (Marks, WriteId) {
+        let changed = self.failed_in(ranges, log_start);
+        for mark in changed.all() {
+            self.reopen(Offset(mark.first), Offset(mark.last), 0);
+            self.change(Mark { fate: Fate::Waiting, deliveries: 0, at_ms: 0, ..*mark });
+        }
+        (changed, self.next_write)
+    }
+
+    /// Forgets the failed records among these. Returns them, and the write that stores that.
+    pub fn drop_failed(&mut self, ranges: &[(i64, i64)]) -> (Marks, WriteId) {
+        let changed = self.failed_in(ranges, Offset::ZERO);
+        changed.all().iter().for_each(|mark| self.change(Mark::cleared(mark.first, mark.last)));
+        (changed, self.next_write)
+    }
+
+    /// The same for the number of failed records without a mark.
+    pub fn drop_forgotten(&mut self) -> (Marks, WriteId) {
+        let mut changed = self.failed_in(&[], Offset::ZERO);
+        changed.forgotten = std::mem::take(&mut self.marks.forgotten);
+        (changed, self.next_write)
+    }
+
+    /// A write follows even if there are none, because an earlier attempt may have changed them without one.
+    fn failed_in(&mut self, ranges: &[(i64, i64)], from: Offset) -> Marks {
+        let mut found = Marks::default();
+        for (first, last) in ranges {
+            self.marks
+                .within(Fate::Failed, from.0.max(*first), *last)
+                .for_each(|mark| found.set(mark));
+        }
+        self.resends_marks = true;
+        found
+    }
+
+    fn change(&mut self, mark: Mark) {
+        self.marks.set(mark);
+        self.unwritten.push((Offset(mark.first), Offset(mark.last)));
+        self.resends_marks = true;
+    }
+
+    /// Makes finished records available. The window grows to contain them.
+    fn reopen(&mut self, first: Offset, last: Offset, deliveries: i16) {
+        if first < self.start {
+            self.runs.push_done_front(first, self.start.plus(-1));
+            self.start = first;
+        }
+        self.add_until(last, State::Available, 0);
+        self.runs.update(first, last, |_, run| match run.state {
+            State::Done => (run.state, run.deliveries) = (State::Available, deliveries),
+            State::Available => run.deliveries = run.deliveries.max(deliveries),
+            _ => {}
+        });
+        self.available_from = self.available_from.min(first);
+        self.lanes.on_reopened(first);
+    }
+
+    /// A record that was deleted while it waited for an attempt has failed.
+    pub(super) fn fail_deleted(&mut self) {
+        for mark in Vec::from_iter(self.marks.within(Fate::Waiting, 0, self.log_start.0 - 1)) {
+            self.change(Mark { fate: Fate::Failed, ..mark });
+        }
+    }
+
+    pub(super) fn note_clock(&mut self, Clock { now_ms, wall_ms }: Clock) {
+        if (wall_ms.0 - now_ms.0 - self.wall_offset_ms).abs() > JITTER_MS {
+            self.wall_offset_ms = wall_ms.0 - now_ms.0;
+        }
+    }
+
+    /// How the marks in these ranges change once the states of their runs are stored.
+    pub(super) fn marks_of_runs(
+        &self,
+        ranges: &[(Offset, Offset)],
+        settings: &ShareSettings,
+        clock: Clock,
+    ) -> Marks {
+        let mut changes = Marks::default();
+        for &(first, last) in ranges {
+            for known in self.marks.within(Fate::Waiting, first.0, last.0) {
+                changes.add_change(Mark::cleared(known.first, known.last));
+            }
+            for (first, run) in self.runs.within(first, last) {
+                let (first, last, deliveries) = (first.0, run.last.0, run.deliveries);
+                let due_ms = match run.state {
+                    State::Failing | State::Settling { to: Settled::Failed, .. } => {
+                        changes.add_change(Mark {
+                            first,
+                            last,
+                            fate: Fate::Failed,
+                            deliveries,
+                            at_ms: clock.wall_ms.0,
+                        });
+                        continue;
+                    }
+                    State::Done
+                    | State::Settling { to: Settled::Accepted | Settled::Archived, .. } => continue,
+                    State::Settling { to: Settled::Available, .. } => {
+                        due_after_release(clock.now_ms, deliveries, settings)
+                    }
+                    State::Delayed { until_ms } if deliveries > 0 => Some(until_ms),
+                    _ => None,
+                };
+                if let Some(due_ms) = due_ms {
+                    let at_ms = due_ms.0.saturating_add(self.wall_offset_ms).clamp(0, 1 << 59);
+                    changes.add_change(Mark {
+                        first,
+                        last,
+                        fate: Fate::Waiting,
+                        deliveries,
+                        at_ms,
+                    });
+                    continue;
+                }
+                // Only its mark keeps a retried record unfinished. The attempt of a member that has it does not count yet.
+                let deliveries =
+                    deliveries - i16::from(matches!(run.state, State::Acquired { .. }));
+                self.marks
+                    .within(Fate::Waiting, first, last)
+                    .for_each(|known| changes.add_change(Mark { deliveries, ..known }));
+            }
+        }
+        changes
+    }
+
+    /// What a write must contain, so that the share coordinator has these marks after the changes `of_runs`.
+    pub(super) fn marks_to_write(
+        &mut self,
+        ranges: &[(Offset, Offset)],
+        of_runs: &Marks,
+    ) -> Option<Marks> {
+        let (mut changes, resends) = (Marks::default(), std::mem::take(&mut self.resends_marks));
+        for (first, last) in ranges.iter().filter(|_| resends) {
+            changes.add_change(Mark::cleared(first.0, last.0));
+            self.marks
+                .within(Fate::Failed, first.0, last.0)
+                .for_each(|mark| changes.add_change(mark));
+        }
+        of_runs.all().iter().for_each(|mark| changes.add_change(*mark));
+        changes.forgotten = self.marks.forgotten;
+        (resends || !changes.all().is_empty()).then_some(changes)
+    }
+
+    /// Called when the changes of [`Self::marks_of_runs`] are stored.
+    pub(super) fn on_marks_stored(&mut self, changes: &Marks) {
+        changes.all().iter().for_each(|mark| self.marks.set(*mark));
+        for mark in changes.failed() {
+            self.runs.update(Offset(mark.first), Offset(mark.last), |_, run| {
+                if run.state == State::Failing {
+                    run.state = State::Done;
+                }
+            });
+        }
+        self.fail_deleted();
+        if changes.failed().next().is_some() && self.marks.all().len() > FAILED_MAX {
+            let excess = self.marks.failed().count().saturating_sub(FAILED_MAX);
+            for mark in Vec::from_iter(self.marks.failed().take(excess)) {
+                self.marks.forgotten += mark.count();
+                self.change(Mark::cleared(mark.first, mark.last));
+            }
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Order by key: a record is delivered only when the earlier ones of its key are finished.
+//!
+//! Nothing of this is stored. A new leader reads the keys of the unfinished records before it delivers any.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kalda_extensions::state::queue::Fate;
+use kalda_model::Offset;
+
+use super::runs::State;
+use super::{SharePartition, ShareSettings};
+
+/// The most unfinished records with a key. They take about 10 MiB.
+const RECORDS_MAX: usize = 200_000;
+
+/// The unfinished records that have a key. Two keys with the same hash wait for each other.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Lanes {
+    key_of: BTreeMap<Offset, u64>,
+    by_key: BTreeSet<(u64, Offset)>,
+    /// The keys of all unfinished records before it are known.
+    known_end: Offset,
+}
+
+impl Lanes {
+    pub(super) fn has_room(&self) -> bool {
+        self.key_of.len() < RECORDS_MAX
+    }
+
+    /// Called when a finished record gets new attempts.
+    pub(super) fn on_reopened(&mut self, offset: Offset) {
+        self.known_end = self.known_end.min(offset);
+    }
+
+    fn of(&self, key: u64) -> impl Iterator<Item = Offset> {
+        self.by_key.range((key, Offset::ZERO)..=(key, Offset(i64::MAX))).map(|(_, offset)| *offset)
+    }
+}
+
+impl SharePartition {
+    /// The first unfinished record whose key has not been read.
+    pub(super) fn first_without_key(&mut self, settings: &ShareSettings) -> Option<Offset> {
+        if !settings.is_ordered {
+            std::mem::take(&mut self.lanes)
+                .key_of
+                .into_keys()
+                .for_each(|offset| self.unblock(offset));
+            return None;
+        }
+        let mut unknown = self.runs.within(self.lanes.known_end, self.end.plus(-1));
+        let first = unknown.find(|(_, run)| run.state != State::Done).map(|(first, _)| first);
+        self.lanes.known_end = first.unwrap_or(self.lanes.known_end.max(self.end));
+        first
+    }
+
+    /// Notes the keys of a batch, and blocks the records that must wait.
+    pub(super) fn order(
+        &mut self,
+        first: Offset,
+        last: Offset,
+        keys: &[(Offset, u64)],
+        settings: &ShareSettings,
+    ) {
+        if !settings.is_ordered {
+            return;
+        }
+        let from = keys.partition_point(|(offset, _)| *offset < first);
+        for &(offset, key) in keys[from..].iter().take_while(|(offset, _)| *offset <= last) {
+            let state = self.state_of(offset);
+            if state != State::Done && self.lanes.key_of.insert(offset, key).is_none() {
+                self.lanes.by_key.insert((key, offset));
+            }
+            if state == State::Available && self.must_wait(offset, key) {
+                self.add_until(offset, State::Available, 0);
+                self.runs.update(offset, offset, |_, run| run.state = State::Blocked);
+            }
+        }
+        self.lanes.known_end = self.lanes.known_end.max(last.plus(1));
+    }
+
+    /// A record that an operator has retried can be older than the one of its key that a member has.
+    fn must_wait(&self, offset: Offset, key: u64) -> bool {
+        let is_out =
+            |other| matches!(self.state_of(other), State::Acquired { .. } | State::Settling { .. });
+        let mut lane = self.lanes.of(key);
+        lane.next() != Some(offset)
+            || self.marks.within(Fate::Waiting, offset.0, offset.0).next().is_some()
+                && lane.any(is_out)
+    }
+
+    /// Called when records have changed their state. The first unfinished record of each of their keys may go on.
+    pub(super) fn free_keys(&mut self, first: Offset, last: Offset) {
+        let changed = self.lanes.key_of.range(first..).take_while(|(offset, _)| **offset <= last);
+        for (offset, key) in Vec::from_iter(changed.map(|(offset, key)| (*offset, *key))) {
+            if self.state_of(offset) == State::Done {
+                self.lanes.key_of.remove(&offset);
+                self.lanes.by_key.remove(&(key, offset));
+            }
+            let next = self.lanes.of(key).next();
+            next.into_iter().for_each(|next| self.unblock(next));
+        }
+    }
+
+    fn unblock(&mut self, offset: Offset) {
+        if self.state_of(offset) == State::Blocked {
+            self.runs.update(offset, offset, |_, run| run.state = State::Available);
+            self.available_from = self.available_from.min(offset);
+        }
+    }
+
+    fn state_of(&self, offset: Offset) -> State {
+        let outside = if offset < self.start { State::Done } else { State::Available };
+        self.runs.within(offset, offset).next().map_or(outside, |(_, run)| run.state)
+    }
+}

@@ -1,0 +1,198 @@
+//! The failed records of a share group: lists them, reads them, and retries or drops them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kalda_client::{
+    Admin, BrokerId, Client, ConsumedRecord, Error, ErrorCode, Result, TopicPartition,
+};
+pub use kalda_extensions::calls::queue::Step;
+use kalda_extensions::calls::queue::{Query, Reply};
+use kalda_extensions::state::queue::Fate;
+pub use kalda_extensions::state::queue::{Mark, Marks};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::RecordFilter;
+use crate::reader::{self, End, Gap, ReadError, Reader, Selection, Start};
+use crate::schemas::Schemas;
+
+/// So many ranges fit into a call.
+const RANGES_MAX: usize = 1_000;
+/// Reading so many other records costs about as much as opening another reader.
+const SKIPPED_MAX: i64 = 2_000;
+const LEADER_PAUSE: Duration = Duration::from_millis(100);
+/// So many partitions are asked at a time.
+const AT_ONCE: usize = 32;
+
+/// The failed records of a group.
+#[derive(Debug, Default)]
+pub struct Failed {
+    /// The partitions that have some.
+    pub partitions: BTreeMap<TopicPartition, Marks>,
+    /// Why records may be missing, one clause for each cause.
+    pub gaps: Vec<String>,
+}
+
+impl Failed {
+    /// The records whose offsets are known.
+    pub fn marks(&self) -> impl Iterator<Item = (&TopicPartition, Mark)> {
+        self.partitions.iter().flat_map(|(at, marks)| marks.failed().map(move |mark| (at, mark)))
+    }
+
+    /// Their number.
+    #[must_use]
+    pub fn count(&self) -> i64 {
+        self.marks().map(|(_, mark)| mark.count()).sum()
+    }
+
+    /// The number of the others.
+    #[must_use]
+    pub fn forgotten(&self) -> i64 {
+        self.partitions.values().map(|marks| marks.forgotten).sum()
+    }
+
+    /// Shows the records that match the `terms`, until `show` returns false. Leaves out those that are no longer in
+    /// their topic, and returns why others are missing.
+    ///
+    /// # Errors
+    /// The terms are invalid, or the cluster refuses the read.
+    pub async fn read(
+        &self,
+        client: &Client,
+        (terms, schemas): (&str, &Arc<Schemas>),
+        mut show: impl FnMut(ConsumedRecord, Mark) -> bool,
+    ) -> std::result::Result<Vec<Gap>, ReadError> {
+        let mut gaps = Vec::new();
+        for (at, marks) in &self.partitions {
+            for near in marks.all().chunk_by(|one, next| next.first - one.last <= SKIPPED_MAX) {
+                let selection = Selection {
+                    partition: Some(at.partition),
+                    start: Start::Offset(near[0].first),
+                    end: End::Offset(near[near.len() - 1].last + 1),
+                    filter: RecordFilter::parse(terms).map_err(Error::InvalidArgument)?,
+                    schemas: Arc::clone(schemas),
+                    loads_schemas: true,
+                    ..Selection::of(&at.topic)
+                };
+                let mut reader = Reader::open(client, selection).await?;
+                loop {
+                    match reader.next(Duration::MAX).await? {
+                        reader::Step::Records(records) => {
+                            for record in records {
+                                let mark = marks
+                                    .within(Fate::Failed, record.offset.0, record.offset.0)
+                                    .next();
+                                if mark.is_some_and(|mark| !show(record, mark)) {
+                                    return Ok(gaps);
+                                }
+                            }
+                        }
+                        reader::Step::Missing(Gap::Deleted { .. }) => {}
+                        reader::Step::Missing(gap) => gaps.push(gap),
+                        reader::Step::End => break,
+                    }
+                }
+            }
+        }
+        Ok(gaps)
+    }
+}
+
+/// Asks the leader of each partition that the group has started to read. `patience` is the wait for a leader.
+///
+/// # Errors
+/// There is no such share group, or its coordinator does not respond.
+pub async fn failed(admin: &Admin, group: &str, patience: Duration) -> Result<Failed> {
+    let starts = admin.list_share_group_starts(group).await?;
+    let (mut failed, mut by_cause) =
+        (Failed::default(), BTreeMap::<String, Vec<TopicPartition>>::new());
+    for some in starts.chunks(AT_ONCE) {
+        let mut asked = JoinSet::new();
+        for start in some.iter().filter(|start| start.start_offset.is_some()) {
+            let (admin, group, at) = (admin.clone(), group.to_owned(), start.partition.clone());
+            asked.spawn(async move { (ask(&admin, &group, &at, Step::List, patience).await, at) });
+        }
+        for (listed, at) in asked.join_all().await {
+            match listed {
+                Ok(marks) => {
+                    failed.partitions.extend((marks != Marks::default()).then_some((at, marks)))
+                }
+                Err(error) => by_cause.entry(error.to_string()).or_default().push(at),
+            }
+        }
+    }
+    let gap = |(cause, all): (String, Vec<_>)| {
+        format!("{}: {}", crate::health::some_of(&all), cause.trim_end_matches('.'))
+    };
+    failed.gaps = by_cause.into_iter().map(gap).collect();
+    Ok(failed)
+}
+
+/// Applies `step` to the failed records among the `marks`. Returns how many it has changed.
+///
+/// # Errors
+/// The leader refuses, or does not respond. Some records may have changed.
+pub async fn change(
+    admin: &Admin,
+    (group, at): (&str, &TopicPartition),
+    marks: &Marks,
+    step: fn(Vec<(i64, i64)>) -> Step,
+    patience: Duration,
+) -> Result<i64> {
+    let mut count = 0;
+    for some in marks.all().chunks(RANGES_MAX) {
+        let step = step(some.iter().map(|mark| (mark.first, mark.last)).collect());
+        count +=
+            ask(admin, group, at, step, patience).await?.all().iter().map(Mark::count).sum::<i64>();
+    }
+    Ok(count)
+}
+
+/// Sends one step to the leader of a partition.
+///
+/// # Errors
+/// The leader refuses, or there is none within the `patience`.
+pub async fn ask(
+    admin: &Admin,
+    group: &str,
+    at: &TopicPartition,
+    step: Step,
+    patience: Duration,
+) -> Result<Marks> {
+    let (group, topic, deadline) =
+        (group.to_owned(), at.topic.to_string(), Instant::now() + patience);
+    let query = Query { group, topic: topic.clone(), partition: at.partition, step }.text();
+    let once = || async {
+        let described = admin
+            .describe_topics(std::slice::from_ref(&topic))
+            .await?
+            .remove(&topic)
+            .transpose()?;
+        let mut partitions = described.iter().flat_map(|topic| &topic.partitions);
+        let leader = partitions
+            .find(|partition| partition.index == at.partition)
+            .and_then(|partition| partition.leader);
+        let reply = match leader {
+            Some(leader) => {
+                serde_json::from_str::<Reply>(&admin.query_kalda(BrokerId(leader), &query).await?)
+                    .ok()
+            }
+            None => Some(Err(ErrorCode::LeaderNotAvailable.code())),
+        };
+        let message =
+            "only a cluster whose brokers all run this release of Kalda remembers failed records"
+                .to_owned();
+        let reply = reply.ok_or(Error::Api { code: ErrorCode::UnsupportedVersion, message })?;
+        reply.map_err(|code| Error::from_code(code, None).unwrap_or(Error::Closed))
+    };
+    loop {
+        match once().await {
+            Err(error) if error.is_retriable() && Instant::now() < deadline => {
+                sleep(LEADER_PAUSE).await
+            }
+            outcome => return outcome,
+        }
+    }
+}

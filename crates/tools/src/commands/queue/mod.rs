@@ -1,0 +1,120 @@
+//! `kalda queue`: a share group with the settings of a job queue, and the records that it has given up on.
+
+mod deliver;
+mod failed;
+
+use std::collections::BTreeMap;
+
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
+use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
+use kalda_extensions::state::queue::{ORDER_BY_KEY, PAUSES, Pauses};
+use kalda_inspect::lag::SHARE_RESET;
+use serde_json::json;
+
+use super::args::{dry_run, flag, json, number, operand, option};
+use super::{Command, Request, settings};
+use crate::failure::{Failure, Outcome};
+
+const DEFAULT_PAUSES: &str = "1s,10s,1m,10m";
+
+pub(super) fn command() -> Command {
+    let create = Command::of_cluster("create", "Creates a share group that starts at the first record, and retries with growing pauses.", create)
+        .notes("It reads only committed records. `kalda group` describes, alters and deletes it.")
+        .needs("Read, AlterConfigs and DescribeConfigs on the group, Read on the topic, and Create if the topic is new")
+        .example("queue create billing --topic orders --pauses 1s,30s,10m --order-by-key")
+        .args([
+            operand("GROUP"),
+            option("topic", "TOPIC", "The topic with the jobs. A missing one is created. (default: the name of the group)").short('t'),
+            option("pauses", "PAUSE,...", "The pause after each failed attempt. The last one repeats. (default: 1s,10s,1m,10m)"),
+            number("attempts", "COUNT", "The most deliveries of a record. (default: one more than the pauses)"),
+            flag("order-by-key", "Deliver a record only when the earlier ones of its key are finished."),
+            settings::config(),
+            dry_run(),
+            json(),
+        ]);
+    Command::noun("queue", "Runs share groups as job queues.").verbs([
+        create,
+        failed::list_command(),
+        failed::retry_command(),
+        failed::drop_command(),
+        deliver::command(),
+    ])
+}
+
+fn create(request: &Request) -> Outcome {
+    let (parsed, group) = (&request.parsed, request.name());
+    let (topic, pauses) = (
+        parsed.value("topic")?.unwrap_or(group),
+        parsed.value("pauses")?.unwrap_or(DEFAULT_PAUSES),
+    );
+    let count =
+        Pauses::parse(pauses).map_err(|why| Failure::usage(format!("--pauses: {why}.")))?.count();
+    let attempts = parsed.number::<usize>("attempts")?.unwrap_or(count.max(1) + 1);
+    if attempts <= count {
+        return Err(Failure::usage(format!(
+            "{count} pauses need {} attempts. Name fewer with --pauses.",
+            count + 1
+        )));
+    }
+    let mut wanted = BTreeMap::from(
+        [
+            (SHARE_RESET, "earliest"),
+            ("share.isolation.level", "read_committed"),
+            ("share.delivery.count.limit", &attempts.to_string()),
+            (PAUSES, pauses),
+            (ORDER_BY_KEY, if parsed.has("order-by-key") { "true" } else { "false" }),
+        ]
+        .map(|(name, value)| (name.to_owned(), value.to_owned())),
+    );
+    wanted.extend(super::restore::settings(parsed)?);
+    let starts_first = wanted[SHARE_RESET] == "earliest";
+    let changes = Vec::from_iter(wanted.into_iter().map(|(name, value)| ConfigChange {
+        name,
+        value: Some(value),
+        op: AlterOp::Set,
+    }));
+    let resource = ConfigResource { kind: ResourceType::Group, name: group.to_owned() };
+    request.connected(async |client| {
+        let admin = client.admin();
+        if admin.list_groups().await?.iter().any(|known| known.group_id == group) {
+            return Err(Failure::Message(format!(
+                "The group {group} exists. `kalda group alter` changes its settings."
+            )));
+        }
+        admin.check_configs(&resource, &changes).await?;
+        let is_new = admin.partition_counts(&[topic.to_owned()]).await?.is_empty();
+        if is_new {
+            admin
+                .create_topic(
+                    &NewTopic { name: topic.to_owned(), ..NewTopic::default() },
+                    request.is_dry_run(),
+                )
+                .await?;
+        }
+        if !request.is_dry_run() {
+            admin.alter_configs(&resource, &changes).await?;
+            if starts_first {
+                start(&admin, group, topic).await?;
+            }
+        }
+        let what =
+            format!("queue {group} on the {}topic {topic}", if is_new { "new " } else { "" });
+        request.report(["Created", "create"], &what, json!({ "group": group, "topic": topic }))
+    })
+}
+
+/// With offsets, the group has a lag and alerts before its first worker runs.
+async fn start(admin: &Admin, group: &str, topic: &str) -> Outcome {
+    let count = admin.partition_counts(&[topic.to_owned()]).await?.remove(topic);
+    let unknown = || kalda_client::Error::Api {
+        code: ErrorCode::UnknownTopicOrPartition,
+        message: format!("There is no topic {topic}"),
+    };
+    let firsts = (0..count.ok_or_else(unknown)?)
+        .map(|index| (TopicPartition::new(topic, index), OffsetSpec::Earliest));
+    let firsts = admin.list_offsets(&firsts.collect()).await?.into_iter();
+    let offsets = firsts
+        .map(|(at, first)| Ok((at, first?.offset.map_or(0, |offset| offset.0))))
+        .collect::<Outcome<_>>()?;
+    Ok(admin.alter_share_group_offsets(group, &offsets).await?)
+}
