@@ -181,6 +181,10 @@ impl SharePartition {
                 // Only its mark keeps a retried record unfinished. The attempt of a member that has it does not count yet.
                 let deliveries =
                     deliveries - i16::from(matches!(run.state, State::Acquired { .. }));
+                // A write that has failed may be stored all the same, and call the record finished.
+                if self.resends_marks {
+                    changes.add_change(Mark { first, last, fate: Fate::Waiting, deliveries, at_ms: 0 });
+                }
                 self.marks
                     .within(Fate::Waiting, first, last)
                     .for_each(|known| changes.add_change(Mark { deliveries, ..known }));

@@ -71,7 +71,8 @@ fn a_lock_that_ends_during_a_failing_write_is_over() {
         "",
         "that was the last attempt"
     );
-    assert_eq!(partition.start(), Offset(1));
+    store(&mut partition);
+    assert_eq!((partition.start(), partition.failed().all().len()), (Offset(1), 1));
 }
 
 /// KAFKA-19476: a cancelled timer released an acknowledged record.
@@ -130,7 +131,8 @@ fn dead_letters_survive_a_leader_change() {
     next.on_dead_letters(&first);
     assert_eq!(next.start(), Offset(1));
     assert_eq!(next.dead_letters(&with_letters, 9).len(), 1);
-    // Without a dead letter topic, the others are archived.
+    // Without a dead letter topic, the others have failed.
     assert!(next.dead_letters(&RULES, 9).is_empty());
-    assert_eq!(next.start(), Offset(2));
+    store(&mut next);
+    assert_eq!((next.start(), next.failed().all()[0].first), (Offset(2), 1));
 }
