@@ -281,4 +281,5 @@ class ThereAndBack:
     def delete(self):
         self.turn(self.kalda)
         self.records.kalda("topics", "--delete", "--topic", TOPIC)
+        self.records.kalda("topic", "purge", TOPIC)
         eventually(lambda: not any(it.is_file() and not it.name.startswith(("owner.", "receipt-")) for it in self.tier.rglob("*")), "an empty store")

@@ -106,6 +106,8 @@ async fn each_verb_is_refused_or_changes_nothing() {
         "group seek g --new -t t --to start",
         "user create bob",
         "queue create q -t t",
+        // A leader stores its epoch when it first reads the state of the group.
+        "queue failed q",
         "topic create gone",
         "topic delete gone",
         "acl allow bob read -t t",

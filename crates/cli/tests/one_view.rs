@@ -19,11 +19,13 @@ use crate::process::{Broker, free_port, pause};
 
 /// Longer than any step takes on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(120);
-const LOGIN: [(&str, &str); 4] = [
+const LOGIN: [(&str, &str); 3] = [
     ("security.protocol", "SASL_PLAINTEXT"),
     ("sasl.mechanism", "PLAIN"),
-    ("sasl.username", "admin"),
-    ("sasl.password", "secret"),
+    (
+        "sasl.jaas.config",
+        r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="secret";"#,
+    ),
 ];
 const GROUPS: [&str; 3] = ["audit", "billing", "queue"];
 

@@ -2,7 +2,6 @@
 //! See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
 
 use kalda_extensions::settings::{Class, STORED_NAME};
-use kalda_extensions::state::deleted::RETENTION;
 use kalda_metadata::deleted::{self, Head, Partition};
 use kalda_metadata::shrink::{PAUSED, STAGING_PREFIX};
 use kalda_metadata::{
@@ -35,7 +34,7 @@ impl Controller<'_> {
     /// The notes for the topics that these records delete.
     #[must_use]
     pub fn keep_deleted(&self, records: &[MetadataRecord], now_ms: WallMs) -> Vec<MetadataRecord> {
-        let retention_ms = self.broker_number(RETENTION);
+        let retention_ms = self.broker_number("deleted.topic.retention.ms");
         // Another broker would delete the tiered segments and the offsets of groups.
         let is_wanted = retention_ms > 0
             && self.image.brokers.values().all(|broker| broker.has_feature(KALDA_UNDELETE));

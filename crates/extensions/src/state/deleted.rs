@@ -8,8 +8,6 @@ use serde::{Deserialize, Serialize};
 
 /// The broker whose settings are the notes.
 pub const BROKER: i32 = -3;
-/// The broker setting with the time for which a deleted topic is kept.
-pub const RETENTION: &str = "deleted.topic.retention.ms";
 /// The call that returns a [`Report`].
 pub const QUERY: &str = "deleted";
 

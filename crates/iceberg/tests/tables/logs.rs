@@ -137,7 +137,7 @@ async fn a_log_that_has_lost_records_pauses_the_table_also_after_it_has_grown() 
 async fn each_kind_of_bad_value_follows_the_setting() {
     let mut scene = Scene::new().await;
     let client = scene.broker.client().build().unwrap();
-    for (subject, count) in [("first", 1), ("second", 2001)] {
+    for (subject, count) in [("first-R", 1), ("second-R", 2001)] {
         let fields = Value::from_iter(
             (0..count).map(|it| json!({"name": format!("n{it}"), "type": "long"})),
         );

@@ -23,6 +23,7 @@ const OF_OTHER_CRATES: &[&str] = &[
     "balance.hold.ms",
     "balance.moves.per.broker",
     "broker.decommissioned.list",
+    "deleted.topic.retention.ms",
     "leader.deprioritized.list",
     "log.dir.slow.avoidance.enable",
     // kalda-coordinator

@@ -252,7 +252,7 @@ fn a_missing_cut_or_changed_object_fails_only_its_own_offsets() {
 #[test]
 fn retention_and_deletions_remove_the_objects() {
     let store = Store::new();
-    let rig = tiered(&store, &[]);
+    let rig = tiered(&store, &[("deleted.topic.retention.ms", "500")]);
     let mut client = rig.client();
     let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: 5 }];
     let topics = vec![DeleteRecordsTopic { name: "t".to_owned(), partitions }];
@@ -274,7 +274,7 @@ fn retention_and_deletions_remove_the_objects() {
 #[test]
 fn the_objects_of_a_deleted_topic_go_after_a_restart() {
     let store = Store::new();
-    let rig = tiered(&store, &[]);
+    let rig = tiered(&store, &[("deleted.topic.retention.ms", "0")]);
     store.set_available(false);
     rig.client()
         .call(5, &DeleteTopicsRequest { topic_names: vec!["t".to_owned()], ..Default::default() });

@@ -183,7 +183,13 @@ impl SharePartition {
                     deliveries - i16::from(matches!(run.state, State::Acquired { .. }));
                 // A write that has failed may be stored all the same, and call the record finished.
                 if self.resends_marks {
-                    changes.add_change(Mark { first, last, fate: Fate::Waiting, deliveries, at_ms: 0 });
+                    changes.add_change(Mark {
+                        first,
+                        last,
+                        fate: Fate::Waiting,
+                        deliveries,
+                        at_ms: 0,
+                    });
                 }
                 self.marks
                     .within(Fate::Waiting, first, last)

@@ -1,3 +1,5 @@
+//! Protobuf data as JSON, also invalid and hostile data.
+
 use super::*;
 
 const SHOP: &str = r#"

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use kalda_coordinator::share::partition::ShareSettings as PartitionSettings;
-use kalda_extensions::state::queue::{ORDER_BY_KEY, PAUSES, Pauses};
+use kalda_extensions::state::queue::Pauses;
 use kalda_metadata::config::ShareStart;
 use kalda_metadata::{ConfigResource, Image, ResourceType};
 use kalda_model::Offset;
@@ -69,8 +69,10 @@ impl GroupRules {
                 release_delay_ms: text("kalda.share.release.delay.ms")
                     .and_then(|text| text.parse().ok())
                     .unwrap_or(0),
-                pauses: text(PAUSES).and_then(|text| Pauses::parse(text).ok()).unwrap_or_default(),
-                is_ordered: text(ORDER_BY_KEY)
+                pauses: text("kalda.share.retry.pauses")
+                    .and_then(|text| Pauses::parse(text).ok())
+                    .unwrap_or_default(),
+                is_ordered: text("kalda.share.order.by.key")
                     .is_some_and(|text| text.eq_ignore_ascii_case("true")),
             },
             start: ShareStart::named(start).unwrap_or(ShareStart::Latest),

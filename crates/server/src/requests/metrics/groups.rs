@@ -9,6 +9,7 @@ use kalda_inspect::lag::{Next, Threshold, Total};
 use kalda_metadata::{ConfigResource, Image, ResourceType, TopicImage};
 use kalda_metrics::{Family, Labels, Page, Value};
 use kalda_model::TopicId;
+use kalda_partitions::TopicSettings;
 
 use super::families::{
     GROUP_GENERATION, GROUP_LAG, GROUP_LAG_RECORDS, GROUP_LAG_SECONDS, GROUP_LAG_SUM,
@@ -19,7 +20,6 @@ use super::families::{
 use super::lag::{Lags, Position};
 use super::shares;
 use crate::requests::broker::Broker;
-use crate::start::metadata_publisher::settings;
 
 /// A group, and its part of the positions.
 struct Group {
@@ -74,8 +74,11 @@ impl Groups {
                 .labels
                 .with("topic", &topic.name)
                 .with_number("partition", index.into());
-            let retention_ms = Some(settings(&broker.node, image, &source.name).log.retention_ms)
-                .filter(|ms| *ms >= 0);
+            let (sources, wide) =
+                (broker.node.config_sources(image), broker.node.config.settings.broker_wide);
+            let retention_ms =
+                Some(TopicSettings::resolve(image, sources, &source.name, wide).log.retention_ms)
+                    .filter(|ms| *ms >= 0);
             seen.failed.push(Failed { position: seen.positions.len(), count, retention_ms });
             seen.positions.push(Position::new(labels, (source.id, index), Some(next)));
         }
