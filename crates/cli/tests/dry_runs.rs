@@ -105,7 +105,7 @@ async fn each_verb_is_refused_or_changes_nothing() {
     for line in [
         "group seek g --new -t t --to start",
         "user create bob",
-        "queue create q -t t",
+        "queue create q",
         // A leader stores its epoch when it first reads the state of the group.
         "queue failed q",
         "topic create gone",

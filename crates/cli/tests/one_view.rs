@@ -137,7 +137,7 @@ impl Cluster {
         let wanted = (has_registry, !has_registry);
         expect("consume", wanted, || {
             let output = self.run(&format!(
-                "consume orders --match $=new -r http://127.0.0.1:{}",
+                "consume orders -e --match $=new -r http://127.0.0.1:{}",
                 self.registry_port
             ));
             outcome(

@@ -83,7 +83,7 @@ impl Controller<'_> {
             None if self.image.topics.by_id(step.topic_id).is_some() => {
                 Err(refusal("the topic is back"))
             }
-            None => Ok(self.note_records(self.without_notes(step.topic_id))),
+            None => Ok(self.forget_deletion(step.topic_id)),
         };
         let mut records = records.unwrap_or_else(|refusal| {
             (result.error_code, result.error_message) =
@@ -117,6 +117,11 @@ impl Controller<'_> {
     pub(crate) fn purge_earlier(&self, name: &str) -> Vec<MetadataRecord> {
         let earlier = self.image.kept_topics().filter(|(_, head)| head.name == name);
         self.note_records(earlier.flat_map(|(id, _)| self.without_notes(id)).collect())
+    }
+
+    /// Removes the notes of one topic.
+    pub(crate) fn forget_deletion(&self, id: TopicId) -> Vec<MetadataRecord> {
+        self.note_records(self.without_notes(id))
     }
 
     fn notes_of(&self, topic: &TopicImage, now_ms: WallMs, retention_ms: i64) -> ConfigMap {

@@ -210,6 +210,8 @@ impl Controller<'_> {
         let (name, topic_id) = (topic.name.to_string(), staging.id);
         let renamed = MetadataRecord::Topic(TopicRecord { name, topic_id });
         let mut records = vec![removal(topic.id), removal(topic_id), renamed];
+        // With the notes of an undeletion, the original would count as a deleted topic, and hide the offsets of groups.
+        records.extend(self.forget_deletion(topic.id));
         // Clients that know no topic ids ignore metadata with an older leader epoch.
         let all = topic.partitions.values().chain(staging.partitions.values());
         let leader_epoch = RaisedEpoch::above(all.map(|it| it.leader_epoch.0).max().unwrap_or(0));
