@@ -25,6 +25,8 @@ const OFFSET_BYTES: usize = 6;
 const LONG_KEY: u8 = u8::MAX;
 /// The table has positions of 32 bits.
 const ARENA_BYTES_MAX: usize = 1 << 31;
+/// A compacted log can have far more offsets than records.
+const BITS_BYTES_MAX: usize = 16 << 20;
 
 /// Maps each key to its last offset.
 #[derive(Debug)]
@@ -39,7 +41,7 @@ pub(super) struct KeyMap {
     first_offset: i64,
     /// The offset after the last record that was noted.
     end: i64,
-    /// A bit for each offset from the first on, as far as a sixteenth of the memory reaches. It says that a later record
+    /// A bit for each offset from the first on, as far as its share of the memory reaches. It says that a later record
     /// has the key. Reading it in order is much quicker than looking up each key again.
     replaced: Vec<u8>,
     bytes_max: usize,
@@ -90,7 +92,8 @@ impl KeyMap {
     fn has_room(&self) -> bool {
         // While the table grows, it exists beside one of twice its size.
         let tables = if self.table.len() == self.table.capacity() { 3 } else { 1 };
-        let bytes = self.arena.len() + self.bytes_max / 16 + tables * self.table.allocation_size();
+        let bytes =
+            self.arena.len() + self.bits_bytes_max() + tables * self.table.allocation_size();
         self.table.is_empty() || bytes < self.bytes_max && self.arena.len() < ARENA_BYTES_MAX
     }
 
@@ -116,11 +119,15 @@ impl KeyMap {
         self.first_offset + i64::from_le_bytes(distance)
     }
 
+    fn bits_bytes_max(&self) -> usize {
+        BITS_BYTES_MAX.min(self.bytes_max / 16)
+    }
+
     /// The byte and the bit of an offset in `replaced`.
     fn bit_of(&self, offset: i64) -> Option<(usize, u8)> {
         let distance =
             usize::try_from(offset - self.first_offset).ok().filter(|_| offset < self.end)?;
-        (distance / 8 < self.bytes_max / 16).then_some((distance / 8, 1 << (distance % 8)))
+        (distance / 8 < self.bits_bytes_max()).then_some((distance / 8, 1 << (distance % 8)))
     }
 }
 
