@@ -82,8 +82,14 @@ async fn a_queue_keeps_its_order_and_its_failures_and_retries_them_for_itself() 
     shell.shows("topic describe jobs --offsets --json", r#""end":5}"#);
 
     shell.ok("topic trim jobs:0 --before 1");
-    for verb in ["failed", "retry"] {
-        let (code, text) = shell.call(&format!("queue {verb} q"), "");
+    for line in [
+        "failed q",
+        "failed q --match key=a",
+        "retry q --dry-run",
+        "retry q --match key=a",
+        "retry q",
+    ] {
+        let (code, text) = shell.call(&format!("queue {line}"), "");
         assert!(code == 4 && text.contains("no longer have 1 failed record"), "{text}");
     }
     shell.shows("queue drop q", "Dropped 1 failed record");

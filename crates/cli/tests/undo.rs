@@ -178,7 +178,8 @@ async fn a_purge_an_erasure_and_the_end_of_its_time_make_a_deletion_final() {
     shell.ok("topic purge purged");
     shell.shows("topic erase erased --key anna --dry-run", "purges the topic erased");
     assert!(has_bytes("erased"));
-    shell.ok("topic erase erased,replaced --key anna");
+    let (code, text) = shell.call("topic erase erased,replaced --key anna", "");
+    assert!(code == 4 && text.contains("erased is deleted. To erase from its tables"), "{text}");
     for topic in ["purged", "erased", "replaced"] {
         assert!(!has_bytes(topic), "{topic}");
         shell.refuses(&format!("topic undelete {topic}"), "keeps no such");

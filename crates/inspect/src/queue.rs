@@ -127,6 +127,11 @@ pub async fn failed(admin: &Admin, group: &str, patience: Duration) -> Result<Fa
         format!("{}: {}", crate::health::some_of(&all), cause.trim_end_matches('.'))
     };
     failed.gaps = by_cause.into_iter().map(gap).collect();
+    failed.gaps.extend(
+        starts
+            .is_empty()
+            .then(|| "the group reads no topic that this user may describe".to_owned()),
+    );
     Ok(failed)
 }
 

@@ -70,7 +70,7 @@ def write(bootstrap: str, registry: str) -> None:
         with urllib.request.urlopen(request) as response:
             return b"\0" + int(json.load(response)["id"]).to_bytes(4, "big")
 
-    for subject, schema, rows in [("first", FIRST, ROWS), ("second", SECOND, [{"added": "new", "count": 2**40}])]:
+    for subject, schema, rows in [("a-Order", FIRST, ROWS), ("b-Order", SECOND, [{"added": "new", "count": 2**40}])]:
         for row in rows:
             value = io.BytesIO()
             fastavro.schemaless_writer(value, schema, row)
@@ -78,7 +78,7 @@ def write(bootstrap: str, registry: str) -> None:
     producer.produce("avro", b"\0\0\0\0\1cut", headers=[("a", b"1"), ("a", None)], timestamp=1000)
     producer.produce("avro", None, b"tombstone")
     message = b"\0\x08" + b"\xff" * 9 + b"\x01" + b"\x12\x02\x01\x04" + b"\x1a\x03\x22\x01x"
-    producer.produce("protobuf", header("protobuf", "PROTOBUF", PROTOBUF) + message)
+    producer.produce("protobuf", header("protobuf-value", "PROTOBUF", PROTOBUF) + message)
     document = b'{"id": 7, "free": {"a": [1]}, "list": [1, 2.5]}'
     producer.produce("json", header("json", "JSON", json.dumps(JSON_SCHEMA)) + document)
     assert producer.flush(60) == 0

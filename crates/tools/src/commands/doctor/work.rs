@@ -67,6 +67,18 @@ fn hold_note(hold: &JobStatus, target: &Target) -> String {
     format!("The compaction of {topic} waits for {copier}. If that copier has ended: {release}")
 }
 
+/// `None` unless a share group has failed records.
+pub(super) fn failed_records(state: &ClusterState, target: &Target) -> Option<Vec<Finding>> {
+    let alerts = state.alerts.iter().filter(|alert| alert["rule"] == "FailedRecords");
+    let findings = alerts.filter_map(|alert| {
+        Some(Finding::new(
+            format!("The {}.", alert["text"].as_str()?),
+            target.command(alert["command"].as_str()?),
+        ))
+    });
+    Some(Vec::from_iter(findings)).filter(|findings| !findings.is_empty())
+}
+
 /// `None` unless a broker is short of memory for producer ids.
 pub(super) fn producers(state: &ClusterState, target: &Target) -> Option<Vec<Finding>> {
     let text = state.alerts.iter().find(|it| it["rule"] == "ProducerIds")?["text"].as_str()?;

@@ -36,6 +36,7 @@ pub(super) fn command() -> Command {
             operand("GROUP"),
             operand("URL"),
             option("secret-file", "FILE", "The secret for the signatures, as from `openssl rand -base64 32`.").required(true),
+            option("topic", "TOPIC", "A topic with the jobs. Can be repeated. (default: the topics that the group has read)").short('t'),
             number("concurrency", "COUNT", "The most requests at a time, up to 100. (default: 8)"),
             option("timeout", "DURATION", "The longest request. Keep it well below the group's share.record.lock.duration.ms. (default: 10s)"),
         ])
@@ -74,13 +75,16 @@ fn run(request: &Request) -> Outcome {
         properties.set(name, value);
     }
     request.connected(async |first| {
-        let starts = first.admin().list_share_group_starts(group).await?;
-        let topics =
-            BTreeSet::from_iter(starts.iter().map(|start| start.partition.topic.to_string()));
+        let mut topics = BTreeSet::from_iter(parsed.values("topic").map(str::to_owned));
         if topics.is_empty() {
-            return Err(Failure::Message(format!(
-                "There is no queue {group}. `kalda queue create` makes one."
-            )));
+            let starts = match first.admin().list_share_group_starts(group).await {
+                Err(error) if error.code() == Some(kalda_client::ErrorCode::GroupIdNotFound) => Vec::new(),
+                starts => starts?,
+            };
+            topics.extend(starts.iter().map(|start| start.partition.topic.to_string()));
+        }
+        if topics.is_empty() {
+            return Err(Failure::Message(format!("No share group {group} reads a topic that this user may describe. Name one with --topic, or run `kalda queue create`.")));
         }
         let (schemas, resumes_at) =
             (Schemas::of_cluster(first.clone()), Mutex::new(Instant::now()));

@@ -123,14 +123,18 @@ fn list(request: &Request) -> Outcome {
             &["TOPIC", "PARTITION", "OFFSET", "ATTEMPTS", "FAILED", "KEY", "VALUE"],
             &rows,
         )?;
-        let gone = failed.count() - rows.len() as i64;
         if is_cut {
             failed.gaps.push(format!(
                 "the group has {}, and --count shows more of them",
                 counted(failed.count().unsigned_abs(), "failed record")
             ));
-        } else if gone > 0 && terms.is_empty() && gaps.is_empty() {
-            failed.gaps.push(deleted(gone));
+        } else if gaps.is_empty() {
+            let present = if terms.is_empty() {
+                rows.len() as i64
+            } else {
+                select(client, &failed, ("", &schemas)).await?.count()
+            };
+            failed.gaps.extend(deleted(failed.count() - present));
         }
         failed.gaps.extend(gaps.iter().map(ToString::to_string).chain(forgotten(&failed)));
         end(&failed.gaps)
@@ -144,16 +148,19 @@ fn change(request: &Request, is_retry: bool) -> Outcome {
         let mut gaps = std::mem::take(&mut failed.gaps);
         let drops_all = !is_retry && terms.is_empty();
         gaps.extend(forgotten(&failed).filter(|_| !drops_all));
-        if !terms.is_empty() {
-            let mut matching = BTreeMap::<TopicPartition, Marks>::new();
-            let keep = |record: kalda_client::ConsumedRecord, mark| {
-                matching.entry(record.partition).or_default().set(mark);
-                true
-            };
+        // A leader knows only its log's start, and not which records compaction has removed.
+        if !drops_all {
+            let mut present = select(client, &failed, ("", &schemas)).await?;
             gaps.extend(
-                failed.read(client, (terms, &schemas), keep).await?.iter().map(ToString::to_string),
+                deleted(failed.count() - present.count()).filter(|_| present.gaps.is_empty()),
             );
-            failed.partitions = matching;
+            gaps.append(&mut present.gaps);
+            failed = if terms.is_empty() {
+                present
+            } else {
+                select(client, &present, (terms, &schemas)).await?
+            };
+            gaps.append(&mut failed.gaps);
         }
         request.check_right(&admin, Operation::Read, (ResourceKind::Group, group)).await?;
         let also = if drops_all { failed.forgotten() } else { 0 };
@@ -180,7 +187,7 @@ fn change(request: &Request, is_retry: bool) -> Outcome {
                 queue::ask(&admin, group, at, Step::DropForgotten, PATIENCE).await?;
             }
         }
-        gaps.extend((is_retry && count < failed.count()).then(|| deleted(failed.count() - count)));
+        gaps.extend(deleted(failed.count() - count).filter(|_| is_retry));
         let verbs = if is_retry { ["Retried", "retry"] } else { ["Dropped", "drop"] };
         request.report(
             verbs,
@@ -191,11 +198,24 @@ fn change(request: &Request, is_retry: bool) -> Outcome {
     })
 }
 
-fn deleted(count: i64) -> String {
-    format!(
-        "the topics no longer have {}. `kalda queue drop` forgets all failed records",
-        counted(count.unsigned_abs(), "failed record")
-    )
+/// The failed records that are in their topics, and match the terms.
+async fn select(
+    client: &Client,
+    failed: &Failed,
+    search: (&str, &Arc<Schemas>),
+) -> Outcome<Failed> {
+    let mut partitions = BTreeMap::<TopicPartition, Marks>::new();
+    let keep = |record: kalda_client::ConsumedRecord, mark| {
+        partitions.entry(record.partition).or_default().set(mark);
+        true
+    };
+    let gaps = failed.read(client, search, keep).await?;
+    Ok(Failed { partitions, gaps: gaps.iter().map(ToString::to_string).collect() })
+}
+
+fn deleted(count: i64) -> Option<String> {
+    let records = counted(count.unsigned_abs(), "failed record");
+    (count > 0).then(|| format!("the topics no longer have {records}. After a retry of the others, `kalda queue drop` ends the alert"))
 }
 
 fn forgotten(failed: &Failed) -> Option<String> {

@@ -50,11 +50,8 @@ fn create(request: &Request) -> Outcome {
     let count =
         Pauses::parse(pauses).map_err(|why| Failure::usage(format!("--pauses: {why}.")))?.count();
     let attempts = parsed.number::<usize>("attempts")?.unwrap_or(count.max(1) + 1);
-    if attempts <= count {
-        return Err(Failure::usage(format!(
-            "{count} pauses need {} attempts. Name fewer with --pauses.",
-            count + 1
-        )));
+    if attempts <= count && parsed.has("pauses") {
+        return Err(Failure::usage(format!("These pauses need --attempts {} or more.", count + 1)));
     }
     let mut wanted = BTreeMap::from(
         [

@@ -136,7 +136,7 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
             erasures
         }
     };
-    let is_purged = super::deleted::purge_all(admin, &deleted).await?;
+    super::deleted::purge_all(admin, &deleted).await?;
     let limit = Limit { deadline: timeout.map(|it| Instant::now() + it), topics: &names };
     // Brokers complete these orders even if this command ends early.
     let mut pursuits = Vec::new();
@@ -147,9 +147,15 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
         }
         pursuits.push(pursuit);
     }
-    // An order waits for all brokers, also for the earlier topics of its name.
-    let has_orders = deleted.iter().all(|topic| topics.contains(&topic.head.name));
-    let mut outcome = if is_purged || has_orders { Ok(()) } else { Err(Failure::Code(INCOMPLETE)) };
+    // An order waits for all brokers, also for the earlier topics of its name. Only an order reaches tables and backups.
+    let mut outcome = Ok(());
+    for Deleted { head, .. } in deleted.iter().filter(|topic| !topics.contains(&topic.head.name)) {
+        complain!(
+            "Incomplete: {} is deleted. To erase from its tables or backups, create it again, and repeat the command.",
+            head.name
+        );
+        outcome = Err(Failure::Code(INCOMPLETE));
+    }
     for (erasure, pursuit) in erasures.into_iter().zip(pursuits) {
         let report = finish(client, erasure, pursuit, limit).await?;
         // The orders go last, so that an interruption loses no report.
