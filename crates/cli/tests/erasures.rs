@@ -189,6 +189,7 @@ async fn several_topics_are_checked_before_one_changes() {
     }
     assert_eq!(topics.map(|it| values(&broker, it)), ["01"; 3]);
     run(&broker, "topic delete shop.window --yes", "").unwrap();
+    run(&broker, "topic purge shop.window --yes", "").unwrap();
     assert_eq!(erase(&broker, "shop. --prefixed --key anna", 0).matches("Complete:").count(), 2);
     assert_has(
         &erase(&broker, "shop.b,other --key bob --timeout 0", 1),
