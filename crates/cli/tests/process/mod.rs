@@ -184,6 +184,10 @@ pub(crate) fn pause(time: Duration) {
 /// Checks every log file below `dir`: complete batches, valid checksums and increasing offsets.
 /// Returns the number of batches.
 pub(crate) fn check_logs(dir: &Path) -> usize {
+    // A broker whose disk runs short compacts these at once.
+    let name = dir.file_name().unwrap_or_default().to_string_lossy();
+    let is_compacted =
+        ["__consumer_offsets-", "__transaction_state-"].iter().any(|topic| name.starts_with(topic));
     let mut batches = 0;
     for entry in std::fs::read_dir(dir).expect("a directory") {
         let path = entry.expect("an entry").path();
@@ -196,7 +200,12 @@ pub(crate) fn check_logs(dir: &Path) -> usize {
             for batch in kalda_records::BatchIter::new(&bytes) {
                 let batch = batch.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
                 assert!(batch.is_intact(), "{} at {}", path.display(), batch.base_offset());
-                assert_eq!(batch.base_offset().0, next, "{}", path.display());
+                let base = batch.base_offset().0;
+                assert!(
+                    base == next || is_compacted && base > next,
+                    "{}: {base} instead of {next}",
+                    path.display()
+                );
                 next = batch.next_offset().0;
                 batches += 1;
             }
