@@ -113,7 +113,7 @@ impl Controller<'_> {
         }
     }
 
-    /// Nobody can search a deleted topic, so an erasure purges the earlier topics of its name.
+    /// Brokers cannot search a closed log, so an erasure purges the deleted topics with this name.
     pub(crate) fn purge_earlier(&self, name: &str) -> Vec<MetadataRecord> {
         let earlier = self.image.kept_topics().filter(|(_, head)| head.name == name);
         self.note_records(earlier.flat_map(|(id, _)| self.without_notes(id)).collect())

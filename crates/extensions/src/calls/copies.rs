@@ -22,7 +22,7 @@ pub enum Query {
     Erasures(i64),
     /// Returns a [`Follower`](crate::state::ledger::Follower) for each topic in the holds of the copier with this name.
     Followed(String),
-    /// Returns whether an ACL hides a topic from somebody, and would not hide its copy.
+    /// Returns whether an ACL denies a user access to a topic, but not to its copy.
     LosesDenial {
         /// The topic.
         original: String,

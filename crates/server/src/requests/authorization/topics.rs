@@ -188,7 +188,7 @@ impl Authorize for CreateTopicsRequest {
 impl Authorize for DeleteTopicsRequest {
     fn authorize(&mut self, access: &Access<'_>, image: &Image) -> Refused<DeleteTopicsResponse> {
         if let Some(step) = self.kalda_deleted.first() {
-            // The name may belong to others by now. Who has Alter on the cluster can give itself any right.
+            // The ACLs of the name may be for a new topic. A user with Alter on the cluster can change any ACL.
             let allowed = match image.deletion(step.topic_id).filter(|_| step.name.is_none()) {
                 Some(head) => cluster_or_topic(access, Operation::Delete, &head.name),
                 None => access.cluster(Operation::Alter),

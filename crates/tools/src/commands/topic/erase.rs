@@ -168,7 +168,7 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
     outcome
 }
 
-/// The deleted topics that the operand names. Nobody can search them, so a new erasure purges them.
+/// The deleted topics that the operand names. Brokers cannot search them, so a new erasure purges them.
 async fn deleted_topics(admin: &Admin, parsed: &Parsed) -> Outcome<Vec<Deleted>> {
     if parsed.has("resume") || parsed.has("withdraw") {
         return Ok(Vec::new());
