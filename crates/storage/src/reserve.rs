@@ -73,9 +73,13 @@ fn is_complete(disk: &dyn Disk, file: &Path) -> io::Result<bool> {
 fn fill(bytes: &mut [u8], file: &Path, position: u64) {
     let mut hasher = DefaultHasher::new();
     (file, position).hash(&mut hasher);
+    // Marsaglia's xorshift, because a hash for each word delays the start.
+    let mut noise = hasher.finish() | 1;
     for word in bytes.as_chunks_mut::<8>().0 {
-        hasher.write_u8(0);
-        *word = hasher.finish().to_le_bytes();
+        noise ^= noise << 13;
+        noise ^= noise >> 7;
+        noise ^= noise << 17;
+        *word = noise.to_le_bytes();
     }
 }
 

@@ -44,7 +44,7 @@ impl Content {
     }
 
     pub(super) fn set_len(&mut self, len: usize) {
-        self.now.resize(len, 0);
+        set_len(&mut self.now, len);
         self.changes.push(Change::Len(len));
     }
 
@@ -52,7 +52,7 @@ impl Content {
         for change in std::mem::take(&mut self.changes) {
             match change {
                 Change::Write(position, bytes) => write(&mut self.durable, &bytes, position),
-                Change::Len(len) => self.durable.resize(len, 0),
+                Change::Len(len) => set_len(&mut self.durable, len),
             }
         }
     }
@@ -75,7 +75,7 @@ impl Content {
                 Change::Write(position, bytes) if number < whole => {
                     write(&mut self.durable, &bytes, position);
                 }
-                Change::Len(len) if number < whole => self.durable.resize(len, 0),
+                Change::Len(len) if number < whole => set_len(&mut self.durable, len),
                 Change::Write(position, bytes) if number == whole => {
                     for (at, block) in blocks(position, &bytes) {
                         if chance.percent(50) {
@@ -115,10 +115,16 @@ impl Content {
     }
 }
 
+/// Without optimisation, `Vec::resize` writes each byte on its own.
+fn set_len(content: &mut Vec<u8>, len: usize) {
+    content.truncate(len);
+    content.append(&mut vec![0; len - content.len()]);
+}
+
 fn write(content: &mut Vec<u8>, bytes: &[u8], position: usize) {
     let end = position + bytes.len();
     if content.len() < end {
-        content.resize(end, 0);
+        set_len(content, end);
     }
     content[position..end].copy_from_slice(bytes);
 }
