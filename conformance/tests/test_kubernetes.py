@@ -89,6 +89,7 @@ def test_installation_and_rolling_upgrade(shop: Release) -> None:
         shop.run(manual("Upgrade", "sh")[0])
     assert not shop.pods() & before
     until(health, lambda: shop.attempt(health).returncode == 0)
+    until("a content doctor", lambda: shop.tool("doctor").returncode == 0)
 
 
 @pytest.mark.full
@@ -329,6 +330,7 @@ def test_upgrade_from_the_last_release(shop: Release, cache: Cache, given: str) 
         "externalAccess": EXTERNAL["externalAccess"] | {"broker": {"service": {"nodePorts": [30004], "domain": MACHINE}}},
     }
     (shop.home / "old.json").write_text(json.dumps(ORDERS | values))
+    shop.write_values("")
     shop.run("helm install shop old.tgz -f old.json --wait")
     before, upgrade = shop.pods(), f"helm upgrade shop {CHART} {given} -f values.yaml"
     with shop.clients(shop.login("user1", "SCRAM-SHA-512")), shop.one_at_a_time():

@@ -84,9 +84,12 @@ broker:
   minId: 100
 
 # protocol: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL. Without a login, every pod that reaches a node can do everything.
-# A listener without a protocol has the protection of `client`. If that has a login, all others need one: with SSL, a certificate.
+# Without a protocol, `client` stays as it is in a running cluster. In a new one it gets SASL_SSL, with a generated certificate
+# unless there is tls.existingSecret.
+# Any other listener without a protocol has the protection of `client`. If that has a login, all others need one: with SSL,
+# a certificate.
 listeners:
-  client: { name: CLIENT, containerPort: 9092, protocol: PLAINTEXT, sslClientAuth: "" }
+  client: { name: CLIENT, containerPort: 9092, protocol: "", sslClientAuth: "" }
   controller: { name: CONTROLLER, containerPort: 9093, protocol: "", sslClientAuth: "" }
   interbroker: { name: INTERNAL, containerPort: 9094, protocol: "", sslClientAuth: "" }
   external: { name: EXTERNAL, containerPort: 9095, protocol: "", sslClientAuth: "" }
