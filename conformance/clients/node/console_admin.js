@@ -119,6 +119,24 @@ async function exactRole(page, admin, logIn) {
   await admin.deleteTopics({ topics: ["secret-too"] });
 }
 
+/** The dialog that moves offsets has its choices again after the next login. */
+async function movedOffsets(page, admin) {
+  await admin.setOffsets({ groupId: "moved", topic: "shop.orders", partitions: [{ partition: 0, offset: "0" }] });
+  await page.goto("/groups/moved");
+  await button(page, "Move offsets").click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Move").selectOption("shift");
+  await dialog.getByLabel("Records (negative: back)").fill("-17");
+  assert((await page.request.post("/api/logout", { data: {} })).ok());
+  await page.getByLabel("User").fill("root");
+  await page.getByLabel("Password").fill(password);
+  await page.keyboard.press("Enter");
+  await dialog.getByText("Afterwards the group has 0 records to read.").waitFor();
+  assert.equal(await dialog.getByLabel("Move").inputValue(), "shift");
+  assert.equal(await dialog.getByLabel("Records (negative: back)").inputValue(), "-17");
+  await page.close();
+}
+
 async function fewRights(page) {
   await text(page, /^1 row$/);
   await page.goto("/topics/shop.orders?tab=settings");
@@ -173,6 +191,7 @@ inBrowser(executablePath, url, async (logIn) => {
   const bobsPage = await logIn("bob", "second");
   await fewRights(bobsPage);
   await exactRole(page, admin, logIn);
+  await movedOffsets(await logIn("root", password), admin);
   await removal(page, bob, bobsPage);
   assert.deepEqual((await admin.listTopics()).filter((name) => !name.startsWith("_")), ["secret"]);
 });
