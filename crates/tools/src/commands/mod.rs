@@ -31,6 +31,7 @@ pub mod secure;
 #[path = "secure_left_out.rs"]
 pub mod secure;
 mod settings;
+mod shortening;
 mod store;
 mod top;
 mod topic;

@@ -11,6 +11,7 @@ use super::Request;
 use super::args::{flag, option};
 use crate::failure::{Failure, Outcome};
 use crate::options::Format;
+use crate::output::complain;
 use crate::table::{cells, print_table};
 
 /// The settings of topics and of brokers that decide which records a broker deletes.
@@ -65,8 +66,21 @@ pub(super) async fn alter(
     }
     if let Some(it) = changes.iter().find(|it| DELETING.contains(&&*it.name)) {
         let value = it.value.as_deref().unwrap_or("default");
-        request
-            .confirm(&format!("This can delete records. Change {owner} to {}={value}", it.name))?;
+        let loss = match request.parsed.has("yes") {
+            true => None,
+            false => super::shortening::loss(admin, resource, changes).await?,
+        };
+        // A script cannot be asked, and nothing brings these records back.
+        match loss {
+            Some(loss) if request.is_dry_run() => complain!("{loss}"),
+            Some(loss) if !request.will_ask() => {
+                return Err(Failure::Message(format!("{loss} To accept that, add --yes.")));
+            }
+            loss => {
+                let loss = loss.as_deref().unwrap_or("This can delete records.");
+                request.confirm(&format!("{loss} Change {owner} to {}={value}", it.name))?;
+            }
+        }
     }
     if !request.is_dry_run() {
         admin.alter_configs(resource, changes).await?;

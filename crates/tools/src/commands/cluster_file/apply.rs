@@ -10,14 +10,14 @@ use ring::digest::{Context, SHA256};
 use super::current::Current;
 use super::document::unknown;
 use super::files::load;
-use super::perform::Passwords;
-use super::plan::{Consent, DELETABLE, Plan};
+use super::perform::{Passwords, config_changes};
+use super::plan::{Action, Change, Consent, DELETABLE, Plan};
 use super::state::{Password, Subject, Wanted, is_temporary};
 use super::{check, read};
 use crate::columns::visible;
 use crate::commands::args::{flag, formats, operands, option, yes};
 use crate::commands::users::{own_user, password_in};
-use crate::commands::{Command, Request};
+use crate::commands::{Command, Request, shortening};
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{Format, Parsed};
@@ -100,6 +100,13 @@ async fn apply(admin: &Admin, wanted: &Wanted, consent: &Consent, parsed: &Parse
     if plan.changes.is_empty() {
         return Ok(());
     }
+    if !parsed.has("yes") && !parsed.has("expect") {
+        let losses = losses(admin, &plan).await?;
+        losses.iter().for_each(|loss| complain!("{}", visible(loss)));
+        if !losses.is_empty() && !parsed.has("dry-run") && !std::io::stdin().is_terminal() {
+            return Err(refusal(&["To accept that, add --yes or --expect.".to_owned()]));
+        }
+    }
     if parsed.has("dry-run") {
         return Ok(say(&format!("To apply exactly this, replace --dry-run with --expect {id}"))?);
     }
@@ -139,6 +146,21 @@ async fn compare(
     }
     let id = hex::encode(&hash.finish().as_ref()[..8]);
     Ok((current, plan, id))
+}
+
+/// What the new retention of topics or brokers would delete.
+async fn losses(admin: &Admin, plan: &Plan) -> Outcome<Vec<String>> {
+    let mut all = Vec::new();
+    let existing = |change: &&Change| {
+        !matches!(
+            (&change.subject, change.action),
+            (Subject::Topic(_), Action::Create | Action::Delete)
+        )
+    };
+    for (resource, changes) in plan.changes.iter().filter(existing).filter_map(config_changes) {
+        all.extend(shortening::loss(admin, &resource, &changes).await?);
+    }
+    Ok(all)
 }
 
 fn passwords(plan: &Plan, wanted: &Wanted, problems: &mut Vec<String>) -> Passwords {
