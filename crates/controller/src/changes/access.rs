@@ -65,7 +65,8 @@ impl Controller<'_> {
         let (text, undo) = match had {
             0 => ("created the user".to_owned(), vec![command("user delete", &[name], [])]),
             _ if set.is_empty() && removed.len() == had => {
-                ("deleted the user".to_owned(), Vec::new())
+                // The history has no secret, so the user gets a new password.
+                ("deleted the user".to_owned(), vec![command("user create", &[name], [])])
             }
             _ => {
                 let parts = [("set", set), ("removed", removed)].into_iter().filter_map(part);

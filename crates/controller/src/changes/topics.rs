@@ -1,10 +1,10 @@
-//! The entries for topics that are created, resized or deleted.
+//! The entries for topics that are created, resized, erased in or deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_extensions::settings::is_topic_state;
+use kalda_extensions::settings::{ERASE_ORDERS, is_topic_state};
 use kalda_extensions::state::change::{Change, Kind, command};
-use kalda_metadata::{ConfigMap, ResourceType, deleted};
+use kalda_metadata::{ConfigMap, ConfigResource, ResourceType, deleted};
 use kalda_model::TopicId;
 use kalda_protocol::stored::metadata::MetadataRecord;
 
@@ -62,6 +62,14 @@ impl Controller<'_> {
                     add(name, text, Vec::new());
                 }
                 Some(_) => {}
+            }
+        }
+        for (name, new) in &settings {
+            let old = self.image.configs.value(&ConfigResource::topic(name), ERASE_ORDERS);
+            let is_new = |order| !old.unwrap_or_default().split(',').any(|known| known == order);
+            // An order has the hash of its key, so the entry has nothing of it.
+            if new.get(ERASE_ORDERS).is_some_and(|orders| orders.split(',').any(is_new)) {
+                add(name, format!("ordered an erasure in the topic {name}"), Vec::new());
             }
         }
         let replaced = BTreeSet::from_iter(created.into_values());

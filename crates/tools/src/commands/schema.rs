@@ -8,7 +8,7 @@ use kalda_inspect::schemas::copy::Plan;
 use kalda_inspect::schemas::{Sample, SchemaError, Schemas, percent};
 use serde_json::{Value, json};
 
-use super::args::{dry_run, flag, json, number, operand, option, yes};
+use super::args::{dry_run, flag, json, number, operand, operands, option, yes};
 use super::{Command, Request};
 use crate::commands::schema_file::{Hints, SchemaFile};
 use crate::commands::with_schema::other_registry;
@@ -73,6 +73,11 @@ pub(super) fn command() -> Command {
                 yes(),
                 json(),
             ]),
+        Command::of_cluster("undelete", "Brings back deleted versions of a subject, with their numbers and ids.", undelete)
+            .notes("Without a VERSION, it brings back all of them.")
+            .needs("AlterConfigs on the registry, and Write and Delete on the subject")
+            .example("schema undelete orders-value")
+            .args([operand("SUBJECT"), operands("VERSION").required(false), dry_run(), json()]),
         Command::of_cluster("copy", "Copies another registry with its ids, deleted versions and settings.", copy)
             .notes("It can be repeated, and changes nothing if an id here belongs to another schema.")
             .example("schema copy https://old-registry:8081")
@@ -302,6 +307,28 @@ fn delete(request: &Request) -> Outcome {
     request.confirm(&format!("Delete {what}"))?;
     change(request, "DELETE", &format!("/subjects/{}{rest}", subject(request)), None)?;
     request.report(["Deleted", "delete"], &what, json!({ "subject": name, "version": version }))
+}
+
+fn undelete(request: &Request) -> Outcome {
+    let (path, name) = (format!("/subjects/{}/versions", subject(request)), request.name());
+    let deleted = send(request, "GET", &format!("{path}?deletedOnly=true"), None)?;
+    let mut versions = deleted.as_array().cloned().unwrap_or_default();
+    let asked = &request.words[1..];
+    let is_deleted = |word: &String| versions.iter().any(|version| version.to_string() == *word);
+    if let Some(other) = asked.iter().find(|word| !is_deleted(word)) {
+        return Err(Failure::Message(format!("{name} has no deleted version {other}.")));
+    } else if versions.is_empty() {
+        return Err(Failure::Message(format!("{name} has no deleted versions.")));
+    }
+    versions.retain(|version| asked.is_empty() || asked.contains(&version.to_string()));
+    for version in &versions {
+        let mut stored = send(request, "GET", &format!("{path}/{version}?deleted=true"), None)?;
+        stored["deleted"] = false.into();
+        change(request, "PUT", &format!("{path}/{version}"), Some(&stored))?;
+    }
+    let numbers = Vec::from_iter(versions.iter().map(Value::to_string)).join(", ");
+    let data = json!({ "subject": name, "versions": versions });
+    request.report(["Undeleted", "undelete"], &format!("version {numbers} of {name}"), data)
 }
 
 fn copy(request: &Request) -> Outcome {

@@ -82,6 +82,12 @@ pub(super) fn of_registry(request: &Request, response: &Response) -> Change {
     let segments = Vec::from_iter(segments.map(|one| percent_decode_str(one).decode_utf8_lossy()));
     let result: Value = serde_json::from_str(&response.body).unwrap_or_default();
     let how = if query.contains("permanent=true") { " for good" } else { "" };
+    let undelete = |subject: &str, versions: &[Value]| {
+        let versions = Vec::from_iter(versions.iter().map(Value::to_string));
+        let operands =
+            Vec::from_iter([subject].into_iter().chain(versions.iter().map(|text| &**text)));
+        how.is_empty().then(|| command("schema undelete", &operands, []))
+    };
     let (text, undo) =
         match (&*request.method, &Vec::from_iter(segments.iter().map(|one| &**one))[..]) {
             ("POST", ["subjects", subject, "versions"]) => {
@@ -94,10 +100,15 @@ pub(super) fn of_registry(request: &Request, response: &Response) -> Change {
                 )
             }
             ("DELETE", ["subjects", subject]) => {
-                (format!("deleted the subject {subject}{how}"), None)
+                let undo = result.as_array().and_then(|versions| undelete(subject, versions));
+                (format!("deleted the subject {subject}{how}"), undo)
             }
             ("DELETE", ["subjects", subject, "versions", _]) => {
-                (format!("deleted version {result} of the subject {subject}{how}"), None)
+                let undo = undelete(subject, std::slice::from_ref(&result));
+                (format!("deleted version {result} of the subject {subject}{how}"), undo)
+            }
+            ("PUT", ["subjects", subject, "versions", version]) => {
+                (format!("undeleted or copied version {version} of the subject {subject}"), None)
             }
             ("PUT", [kind @ ("config" | "mode"), subject @ ..]) => {
                 let level =
