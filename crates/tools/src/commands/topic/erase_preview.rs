@@ -48,9 +48,9 @@ pub(super) async fn check(client: &Client, topic: &str, wanted: Wanted<'_>) -> O
         }
     }
     if !is_checked {
-        complain!(
-            "If {topic} is compacted, an older value of the key can become current. A check needs Read and DescribeConfigs."
-        );
+        return Err(Failure::Message(format!(
+            "Nothing was erased: if {topic} is compacted, an older value of the key could become current. The check needs DescribeConfigs, and for a compacted topic Read. Or erase with --key"
+        )));
     }
     Ok(())
 }
