@@ -529,6 +529,23 @@ async fn a_recovered_topic_frees_no_object_that_an_unrecovered_one_needs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_topic_keeps_its_own_objects_and_no_others() {
+    let home = tempfile::tempdir().unwrap();
+    let rig = Rig::filled(&home, &[NO_DELAY]).await;
+    let before = rig.files(".batches").len();
+    rig.ok(&format!("topics --create --topic other {DISKLESS}"));
+    rig.write("other", "e").await;
+    rig.ok("topic delete tiered diskless");
+    rig.ok("diskless convert --topic other");
+    until("the deletion of the unused object", || rig.files(".batches").len() == before);
+    until("the end of the wait", || Vec::from_iter(rig.check("").into_keys()) == ["used"]);
+    for topic in ["tiered", "diskless"] {
+        rig.ok(&format!("topic undelete {topic}"));
+        assert_eq!(rig.read(topic), "0a,1b,2c,3d,");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_erasure_names_the_objects_that_stay_and_no_recovery_undoes_it() {
     let home = tempfile::tempdir().unwrap();
     let mut rig = Rig::start(&home, &[SLOW_UPLOADS]).await;

@@ -33,6 +33,36 @@ async fn not_even_a_super_user_deletes_or_empties_a_protected_topic() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_script_shortens_the_retention_only_if_that_deletes_nothing_or_it_says_yes() {
+    let shell = Shell::start(&[("log.retention.ms", "604800000")]).await;
+    let producer = shell.broker.client().build().unwrap().producer().unwrap();
+    let now_ms = kalda_env::Clock::wall_ms(&kalda_env::SystemClock::new()).0;
+    for (topic, settings, days) in [("own", "-c retention.ms=30d", 10), ("plain", "-p 1", 2)] {
+        shell.ok(&format!("topic create {topic} {settings}"));
+        let record = kalda_client::Record::to(topic).key("k").timestamp(now_ms - days * 86_400_000);
+        producer.send(record).await.unwrap().await.unwrap();
+    }
+    let file = "topics:\n own:\n  configs:\n   retention.ms: 30\n";
+    std::fs::write(shell.home.path().join("cluster.yaml"), file).unwrap();
+    for (mistake, topic) in [
+        ("topic alter own -c retention.ms=30", "own"),
+        ("topic alter own --unset retention.ms", "own"),
+        ("topic alter own -c retention.bytes=10", "own"),
+        ("topic alter own -c cleanup.policy=compact", "own"),
+        ("broker alter --all -c log.retention.ms=1d", "plain"),
+        ("apply --file cluster.yaml", "own"),
+    ] {
+        let loss = format!("would delete stored records of {topic} for good");
+        shell.refuses(mistake, &loss);
+        shell.shows(&format!("{mistake} --dry-run"), &loss);
+    }
+    shell.shows("topic describe own", "retention.ms=2592000000");
+    shell.ok("topic alter own -c retention.ms=11d -c retention.bytes=1GB");
+    shell.ok("broker alter --all -c log.retention.ms=3d");
+    shell.ok("topic alter own -c retention.ms=1s --yes");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_running_group_is_moved_and_its_member_does_not_commit_over_that() {
     let quick = [
         ("group.initial.rebalance.delay.ms", "0"),
@@ -77,9 +107,9 @@ async fn the_commands_in_the_history_undo_each_change() {
     let (before, earlier) = (state(), history().len());
     for mistake in [
         "topic create u -p 2",
-        "topic alter t -c retention.ms=2h -c cleanup.policy=compact,delete",
+        "topic alter t -c retention.ms=2h -c cleanup.policy=compact,delete --yes",
         "topic alter t -c retention.ms=1s --dry-run",
-        "broker alter --all -c log.retention.ms=5000",
+        "broker alter --all -c log.retention.ms=5000 --yes",
         "group seek g --to end",
         "user create bob",
         "acl allow bob read DescribeConfigs -t t",
@@ -114,9 +144,27 @@ async fn the_commands_in_the_history_undo_each_change() {
     }
     assert_eq!(state(), before);
     shell.refuses("topic describe u", "There is no topic u");
+    let undo = |count: usize| {
+        for entry in &history()[count..] {
+            shell.ok(entry["undo"][0].as_str().unwrap().strip_prefix("kalda ").unwrap());
+        }
+    };
+    shell.ok("schema undelete s");
+    shell.refuses("schema undelete s 1", "no deleted version 1");
+    shell.ok("user create carol --role reader --prefix t");
+    let whole = || ["user list", "schema list s", "schema get s 1"].map(|line| shell.ok(line));
+    let before = whole();
+    for mistake in ["schema delete s", "schema delete s 1", "user delete carol"] {
+        let count = history().len();
+        shell.ok(mistake);
+        // Each password goes in a request of its own.
+        undo(count + usize::from(mistake.starts_with("user")));
+        assert_eq!(whole(), before, "{mistake}");
+    }
     let count = history().len();
     shell.ok("topic erase t --partition 0 --offset 0");
-    assert_eq!(history().len(), count, "the state of an erasure is no setting");
+    let added = Vec::from_iter(history()[count..].iter().map(|entry| entry["change"].clone()));
+    assert_eq!(added, ["ordered an erasure in the topic t"]);
     shell.ok("topic empty t");
     shell.shows("changes --since 1h-ago --match records", "deleted the records of t-0 before 2");
 }
@@ -210,6 +258,7 @@ async fn an_undeletion_names_what_is_gone_and_gives_nobody_a_right() {
     };
     acls(&shell, "--add --deny-principal User:analyst --operation Read --topic salaries");
     acls(&shell, "--add --allow-principal User:intern --operation Read --topic public");
+    shell.ok("group seek g --new -t salaries --to 1");
     shell.ok("topic delete salaries");
     shell.broker.stop().await;
     let entries = std::fs::read_dir(shell.broker.directory().join("data"))
@@ -222,6 +271,8 @@ async fn an_undeletion_names_what_is_gone_and_gives_nobody_a_right() {
     shell.refuses("topic undelete salaries --partial --as public", "User:intern may read public");
     assert_eq!(shell.call("topic undelete salaries --partial --as pay", "").0, 4);
     assert_eq!(shell.ok("consume pay -e -q"), "1");
+    let offsets = shell.broker.client().build().unwrap().admin().list_group_offsets("g").await;
+    assert_eq!(Vec::from_iter(offsets.unwrap().values().map(|committed| committed.offset)), [0, 1]);
     assert!(acls(&shell, "--list --topic pay").contains("User:analyst"));
 }
 

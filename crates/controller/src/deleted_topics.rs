@@ -5,8 +5,7 @@ use kalda_extensions::settings::{Class, STORED_NAME};
 use kalda_metadata::deleted::{self, Head, Partition};
 use kalda_metadata::shrink::{PAUSED, STAGING_PREFIX};
 use kalda_metadata::{
-    ConfigMap, ConfigResource, DISKLESS_ENABLE, KALDA_UNDELETE, PartitionRegistration, TopicImage,
-    VIEW_SOURCE,
+    ConfigMap, ConfigResource, KALDA_UNDELETE, PartitionRegistration, TopicImage, VIEW_SOURCE,
 };
 use kalda_model::{BrokerId, LeaderEpoch, PartitionEpoch, TopicId, WallMs};
 use kalda_protocol::ErrorCode;
@@ -21,7 +20,6 @@ use crate::create_topics::TopicPlan;
 use crate::placement::place;
 use crate::replica_limit::ReplicaCounts;
 use crate::store_access::Storage;
-use crate::tiered_topics::is_true;
 use crate::topic_rules::Policy;
 use crate::{Controller, Decision, Refusal};
 
@@ -131,7 +129,6 @@ impl Controller<'_> {
             name: topic.name.to_string(),
             deleted_ms: now_ms.0,
             until_ms: now_ms.0.saturating_add(retention_ms),
-            is_diskless: settings.get(DISKLESS_ENABLE).is_some_and(|value| is_true(value)),
             source: settings
                 .get(VIEW_SOURCE)
                 .and_then(|name| Some(self.image.topics.by_name(name)?.id.to_string())),
@@ -210,6 +207,10 @@ impl Controller<'_> {
         let mut plan = TopicPlan { id, partitions: [].into(), settings };
         for ((index, old), found) in (0..).zip(&mut kept).zip(&step.partitions) {
             old.complete.retain(|broker| found.brokers.contains(broker));
+            // The operator has accepted a replica that was out of sync.
+            if old.complete.is_empty() {
+                old.complete.extend(found.brokers.iter().find(|id| old.replicas.contains(id)));
+            }
             let partition = self.continued(old, Storage::of(&plan.settings))?;
             old.complete.retain(|broker| partition.isr.contains(&BrokerId(*broker)));
             if old.complete.is_empty() && !found.brokers.is_empty() {

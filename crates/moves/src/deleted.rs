@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kalda_client::admin::GroupListing;
 use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::state::deleted::{Head, KeptLog, Partition, QUERY, Report};
 use kalda_model::TopicId;
@@ -39,10 +40,13 @@ pub struct Deleted {
 pub enum Remains {
     /// These brokers have all its committed records. The log is that of the first.
     Whole(Vec<i32>, KeptLog),
-    /// Only these brokers, which do not respond, may have them.
-    Unknown(Vec<i32>),
-    /// The brokers have given up their logs.
-    Lost,
+    /// No broker that responds is known to have them all.
+    Part {
+        /// The broker with the most records, and its log.
+        longest: Option<(i32, KeptLog)>,
+        /// A broker that does not respond, and may have them all.
+        silent: Option<i32>,
+    },
 }
 
 impl Remains {
@@ -56,12 +60,28 @@ impl Remains {
             partition.replicas.iter().filter_map(|id| Some(log_at(*id)?.high_watermark)).max();
         let logs = partition.complete.iter().filter_map(|id| Some((*id, log_at(*id)?)));
         let whole = Vec::from_iter(logs.filter(|(_, log)| Some(log.end) >= committed));
-        let silent = Vec::from_iter(partition.complete.iter().copied().filter(|id| !responds(*id)));
-        match whole.first() {
-            Some((_, log)) => Self::Whole(whole.iter().map(|(id, _)| *id).collect(), *log),
-            None if silent.is_empty() => Self::Lost,
-            None => Self::Unknown(silent),
+        if let Some((_, log)) = whole.first() {
+            return Self::Whole(whole.iter().map(|(id, _)| *id).collect(), *log);
         }
+        let logs = partition.replicas.iter().filter_map(|id| Some((*id, log_at(*id)?)));
+        Self::Part {
+            longest: logs.max_by_key(|(_, log)| (log.high_watermark, log.end)),
+            silent: partition.complete.iter().copied().find(|id| !responds(*id)),
+        }
+    }
+
+    /// The log that comes back, and the brokers that have it.
+    fn log(&self) -> Option<(&[i32], &KeptLog)> {
+        match self {
+            Self::Whole(brokers, log) => Some((brokers, log)),
+            Self::Part { longest, .. } => {
+                longest.as_ref().map(|(broker, log)| (std::slice::from_ref(broker), log))
+            }
+        }
+    }
+
+    fn end(&self) -> i64 {
+        self.log().map_or(0, |(_, log)| log.end)
     }
 }
 
@@ -69,23 +89,22 @@ impl Deleted {
     /// The size of one replica of each partition that is left.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.partitions
-            .iter()
-            .map(|remains| if let Remains::Whole(_, log) = remains { log.bytes } else { 0 })
-            .sum()
+        self.partitions.iter().filter_map(Remains::log).map(|(_, log)| log.bytes).sum()
     }
 
-    /// Why partitions would come back empty, one clause for each cause.
+    /// Why partitions would come back with fewer records, one clause for each cause.
     #[must_use]
     pub fn lacks(&self) -> Vec<String> {
         let mut by_cause = BTreeMap::<String, Vec<String>>::new();
         for (index, remains) in self.partitions.iter().enumerate() {
-            let cause = match remains {
-                Remains::Whole(..) => continue,
-                Remains::Unknown(brokers) => {
-                    format!("its records may be on broker {}, which does not respond", brokers[0])
-                }
-                Remains::Lost => "no broker has all its records any more".to_owned(),
+            let Remains::Part { silent, .. } = remains else { continue };
+            let cause = match silent {
+                Some(id) => format!("its records may be on broker {id}, which does not respond"),
+                None => "no broker has all its records any more".to_owned(),
+            };
+            let cause = match remains.end() {
+                0 => format!("{cause}, so it is empty"),
+                end => format!("{cause}, so it ends before offset {end}"),
             };
             by_cause.entry(cause).or_default().push(index.to_string());
         }
@@ -98,10 +117,7 @@ impl Deleted {
     /// The partitions in which a transaction was open, each with its first offset.
     #[must_use]
     pub fn open_transactions(&self) -> Vec<(usize, i64)> {
-        let open = |(index, remains): (usize, &Remains)| match remains {
-            Remains::Whole(_, log) => Some((index, log.open_from?)),
-            _ => None,
-        };
+        let open = |(index, remains): (usize, &Remains)| Some((index, remains.log()?.1.open_from?));
         self.partitions.iter().enumerate().filter_map(open).collect()
     }
 
@@ -113,7 +129,7 @@ impl Deleted {
         send(admin, DeletedTopicStep { validate_only: true, ..self.step(name) }).await
     }
 
-    /// Brings the topic back under this name. The partitions in [`Self::lacks`] begin empty.
+    /// Brings the topic back under this name. The partitions in [`Self::lacks`] get the longest log that is left.
     ///
     /// # Errors
     /// The controller refuses, or the cluster fails.
@@ -123,9 +139,8 @@ impl Deleted {
 
     /// After [`Self::undelete`], waits for the leaders. Returns the partitions that do not serve their records in time.
     pub async fn unserved(&self, admin: &Admin, name: &str) -> Vec<TopicPartition> {
-        let ends = (0..).zip(&self.partitions).filter_map(|(index, remains)| match remains {
-            Remains::Whole(_, log) => Some((TopicPartition::new(name, index), log.high_watermark)),
-            _ => None,
+        let ends = (0..).zip(&self.partitions).filter_map(|(index, remains)| {
+            Some((TopicPartition::new(name, index), remains.log()?.1.high_watermark))
         });
         let (mut ends, deadline) = (BTreeMap::from_iter(ends), Instant::now() + 6 * PATIENCE);
         loop {
@@ -140,6 +155,30 @@ impl Deleted {
             }
             sleep(PAUSE).await;
         }
+    }
+
+    /// After [`Self::undelete`], moves the groups back that are beyond the end of a partition in [`Self::lacks`]. They
+    /// would skip the next records. Returns each such group, or one whose offsets are unknown, with the outcome.
+    ///
+    /// # Errors
+    /// The groups cannot be listed.
+    pub async fn rewind_groups(
+        &self,
+        admin: &Admin,
+        name: &str,
+    ) -> Result<Vec<(String, Result<()>)>> {
+        let cut =
+            (0..).zip(&self.partitions).filter(|(_, left)| matches!(left, Remains::Part { .. }));
+        let ends = cut.map(|(index, left)| (TopicPartition::new(name, index), left.end()));
+        let (ends, mut outcomes) = (BTreeMap::from_iter(ends), Vec::new());
+        if ends.is_empty() {
+            return Ok(outcomes);
+        }
+        for group in admin.list_groups().await? {
+            let outcome = rewind(admin, &group, &ends).await.transpose();
+            outcomes.extend(outcome.map(|outcome| (group.group_id, outcome)));
+        }
+        Ok(outcomes)
     }
 
     /// Checks that the user may [`Self::purge`] the topic.
@@ -160,10 +199,8 @@ impl Deleted {
     }
 
     fn step(&self, name: &str) -> DeletedTopicStep {
-        let partitions = self.partitions.iter().map(|remains| match remains {
-            Remains::Whole(brokers, log) if log.end > 0 => {
-                KeptPartition { brokers: brokers.clone() }
-            }
+        let partitions = self.partitions.iter().map(|remains| match remains.log() {
+            Some((brokers, log)) if log.end > 0 => KeptPartition { brokers: brokers.to_vec() },
             _ => KeptPartition::default(),
         });
         DeletedTopicStep {
@@ -230,6 +267,35 @@ pub async fn list(admin: &Admin) -> Result<Vec<Deleted>> {
     Ok(all)
 }
 
+/// `None` if the group is beyond none of the `ends`.
+async fn rewind(
+    admin: &Admin,
+    group: &GroupListing,
+    ends: &BTreeMap<TopicPartition, i64>,
+) -> Result<Option<()>> {
+    let id = &group.group_id;
+    if group.group_type.eq_ignore_ascii_case("share") {
+        let starts = admin.list_share_group_starts(id).await?.into_iter();
+        let beyond = BTreeMap::from_iter(starts.filter_map(|start| {
+            let end = *ends.get(&start.partition)?;
+            (start.start_offset? > end).then_some((start.partition, end))
+        }));
+        if beyond.is_empty() {
+            return Ok(None);
+        }
+        return Ok(Some(admin.alter_share_group_offsets(id, &beyond).await?));
+    }
+    let mut beyond = admin.list_group_offsets(id).await?;
+    beyond.retain(|at, committed| ends.get(at).is_some_and(|end| committed.offset > *end));
+    if beyond.is_empty() {
+        return Ok(None);
+    }
+    for (at, committed) in &mut beyond {
+        (committed.offset, committed.leader_epoch) = (ends[at], None);
+    }
+    Ok(Some(admin.seek_group(id, &beyond).await?))
+}
+
 fn agree(reports: &BTreeMap<i32, Report>) -> bool {
     reports.values().zip(reports.values().skip(1)).all(|(one, next)| one.topics == next.topics)
 }
@@ -284,7 +350,12 @@ mod tests {
         };
         assert_eq!(brokers([Some((9, 8)), Some((10, 9)), Some((9, 9))]), [2, 1]);
         assert_eq!(brokers([Some((9, 9)), Some((7, 7)), None]), [1]);
-        assert_eq!(remains([None, None, Some((9, 9))], 0), Remains::Lost);
-        assert_eq!(remains([Some((7, 7)), None, Some((9, 9))], 2), Remains::Unknown(vec![2]));
+        let part = |ends, silent| match remains(ends, silent) {
+            Remains::Part { longest, silent } => (longest.map(|(id, log)| (id, log.end)), silent),
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(part([None, None, None], 0), (None, None));
+        assert_eq!(part([None, None, Some((9, 9))], 0), (Some((3, 9)), None));
+        assert_eq!(part([Some((7, 7)), None, Some((9, 9))], 2), (Some((3, 9)), Some(2)));
     }
 }

@@ -119,6 +119,7 @@ scripts! {
     a_table_has_the_latest_row_of_each_key
     a_tiered_transaction_stays_aborted_after_two_crashes
     a_view_shows_no_deleted_record_to_a_group_below_the_start
+    an_erasure_does_not_wait_for_a_deleted_diskless_topic
     an_erasure_reaches_an_earlier_topic_in_the_backups
     an_erasure_reaches_the_strays_of_an_abandoned_shrink
     an_erasure_waits_for_the_tiered_segments_of_an_earlier_topic

@@ -36,6 +36,8 @@ pub struct Survey {
 pub enum TopicState {
     /// No topic has its id.
     Unknown,
+    /// It is deleted, and can be brought back.
+    Kept,
     /// A recovery or an erasure is at work. Both write the objects of a segment before its record.
     Rewritten,
     /// It is not tiered.
@@ -99,7 +101,7 @@ impl SegmentEvidence {
             (Some(_), TopicState::Unknown) => Kind::Waiting,
             (Some(State::CopyStarted | State::CopyFinished), _) => Kind::Used,
             (Some(_), _) => Kind::Waiting,
-            (None, TopicState::Rewritten) => Kind::Used,
+            (None, TopicState::Rewritten | TopicState::Kept) => Kind::Used,
             (None, TopicState::Unknown | TopicState::Local) if self.has_had_partition => {
                 Kind::Orphan
             }
@@ -159,6 +161,8 @@ mod tests {
         for (state, has_had_partition, topic, kind) in [
             (Some(State::CopyStarted), true, TopicState::Tiered, Some(Kind::Used)),
             (Some(State::CopyFinished), true, TopicState::Unknown, Some(Kind::Waiting)),
+            (Some(State::CopyFinished), true, TopicState::Kept, Some(Kind::Used)),
+            (None, true, TopicState::Kept, Some(Kind::Used)),
             (None, false, TopicState::Rewritten, Some(Kind::Used)),
             (None, false, TopicState::Unknown, Some(Kind::Foreign)),
             (None, true, TopicState::Unknown, Some(Kind::Orphan)),

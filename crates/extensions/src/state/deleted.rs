@@ -20,8 +20,6 @@ pub struct Head {
     pub deleted_ms: i64,
     /// When the controller removes the notes.
     pub until_ms: i64,
-    /// Whether only the object store has its records.
-    pub is_diskless: bool,
     /// The id of its source, if it is a view.
     pub source: Option<String>,
 }

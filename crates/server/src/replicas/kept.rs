@@ -1,7 +1,7 @@
 //! The logs that this broker keeps of deleted topics. They are closed, and have the names of deleted directories with
 //! the topic id as their unique part. See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -22,7 +22,11 @@ type Key = (TopicId, i32);
 
 /// The metadata publisher adds, takes and dooms logs. Only the housekeeping removes their files.
 #[derive(Debug, Default)]
-pub(crate) struct KeptLogs(Mutex<BTreeMap<Key, Kept>>);
+pub(crate) struct KeptLogs {
+    logs: Mutex<BTreeMap<Key, Kept>>,
+    /// The topics that are coming back. Until the publisher has published that, their logs are neither kept nor served.
+    returning: Mutex<BTreeSet<TopicId>>,
+}
 
 /// A log in a deleted directory.
 #[derive(Clone, Debug)]
@@ -95,36 +99,51 @@ impl KeptLogs {
         let deleted_ms = image.deletion(id).map_or(0, |head| head.deleted_ms);
         let (directory, topic) = (Arc::clone(directory), Arc::clone(&name.topic));
         let kept = Kept { directory, path, offsets, topic, deleted_ms, is_doomed: false };
-        self.0.lock().insert((id, name.partition), kept);
+        self.logs.lock().insert((id, name.partition), kept);
+        self.returning.lock().remove(&id);
     }
 
     /// Whether there is a log of this replica, also one that waits for its removal.
     pub(crate) fn has(&self, key: Key) -> bool {
-        self.0.lock().contains_key(&key)
+        self.logs.lock().contains_key(&key)
     }
 
     /// Leaves out the kept directories.
     pub(crate) fn without_own(&self, mut paths: Vec<PathBuf>) -> Vec<PathBuf> {
-        let all = self.0.lock();
-        let own = std::collections::BTreeSet::from_iter(all.values().map(|kept| &kept.path));
+        let all = self.logs.lock();
+        let own = BTreeSet::from_iter(all.values().map(|kept| &kept.path));
         paths.retain(|path| !own.contains(path));
         paths
     }
 
+    /// The directories of the logs that can come back. `None` while `image` lacks a topic that has taken its logs.
+    pub(crate) fn paths(&self, image: &Image) -> Option<Vec<(PathBuf, KeptLog)>> {
+        let all = self.logs.lock();
+        let wanted = all.values().filter(|kept| !kept.is_doomed);
+        let paths = wanted.map(|kept| (kept.path.clone(), kept.offsets)).collect();
+        (!self.returning.lock().iter().any(|id| image.is_kept(*id))).then_some(paths)
+    }
+
     /// Takes a log to serve it again.
     pub(crate) fn take(&self, key: Key) -> Option<Kept> {
-        self.0.lock().extract_if(key..=key, |_, kept| !kept.is_doomed).next().map(|(_, kept)| kept)
+        self.returning.lock().insert(key.0);
+        self.logs
+            .lock()
+            .extract_if(key..=key, |_, kept| !kept.is_doomed)
+            .next()
+            .map(|(_, kept)| kept)
     }
 
     /// Undoes [`Self::take`].
     pub(crate) fn put_back(&self, key: Key, kept: Kept) {
-        self.0.lock().insert(key, kept);
+        self.logs.lock().insert(key, kept);
     }
 
     /// Dooms the logs of purged topics, and those that an undeleted topic does not use.
     pub(crate) fn on_notes(&self, image: &Image, own: BrokerId) {
+        self.returning.lock().retain(|id| image.deletion(*id).is_some());
         let mut last = None;
-        for (key @ (id, _), kept) in self.0.lock().iter_mut() {
+        for (key @ (id, _), kept) in self.logs.lock().iter_mut() {
             let (_, is_kept) = *last.insert(
                 last.filter(|(known, _)| known == id).unwrap_or_else(|| (*id, image.is_kept(*id))),
             );
@@ -134,7 +153,7 @@ impl KeptLogs {
 
     /// Dooms the topics in a directory that were deleted first, until the others take no more than `bytes_max`.
     pub(crate) fn give_way(&self, directory: &Arc<DataDirectory>, bytes_max: u64) {
-        let mut all = self.0.lock();
+        let mut all = self.logs.lock();
         let own = all
             .values_mut()
             .filter(|kept| Arc::ptr_eq(&kept.directory, directory) && !kept.is_doomed);
@@ -158,7 +177,7 @@ impl KeptLogs {
 
     /// Removes the files of the doomed logs with `remove`.
     pub(crate) fn remove_doomed(&self, node: &Node, remove: impl Fn(&DataDirectory, &Path)) {
-        let all = self.0.lock();
+        let all = self.logs.lock();
         let doomed = Vec::from_iter(
             all.iter().filter(|(_, kept)| kept.is_doomed).map(|(key, kept)| (*key, kept.clone())),
         );
@@ -172,7 +191,7 @@ impl KeptLogs {
             let _failed = node.disk.sync_dir(directory.path());
             remove(&directory, if is_renamed { &aside } else { &path });
             let _failed = node.disk.sync_dir(directory.path());
-            self.0.lock().extract_if(key..=key, |_, kept| kept.is_doomed).for_each(drop);
+            self.logs.lock().extract_if(key..=key, |_, kept| kept.is_doomed).for_each(drop);
         }
     }
 
@@ -182,7 +201,7 @@ impl KeptLogs {
             .kept_topics()
             .map(|(id, head)| (id.to_string(), (head, image.deleted_partitions(id))));
         let (mut report, all) =
-            (Report { topics: topics.collect(), ..Report::default() }, self.0.lock().clone());
+            (Report { topics: topics.collect(), ..Report::default() }, self.logs.lock().clone());
         for ((id, index), Kept { directory, path, offsets, is_doomed, .. }) in all {
             let is_whole = !is_doomed
                 && (offsets.end == 0 || file_bytes(&directory, &path) >= offsets.file_bytes);

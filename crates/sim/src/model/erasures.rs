@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use kalda_client::Admin;
-use kalda_moves::deleted;
 use kalda_moves::erase::{self, ErasureReport, Order, SetAside, Wanted};
 
 use super::player::{Ended, Player};
@@ -31,10 +30,6 @@ impl Player {
             ..self.insist("an order that cannot be made", prepare).await?
         };
         let erase = async |admin: &Admin| {
-            // The objects of diskless topics are shared, so the erasure would wait for these.
-            for topic in deleted::list(admin).await?.iter().filter(|topic| topic.head.is_diskless) {
-                topic.purge(admin).await?;
-            }
             let mut report = ErasureReport::new(name, erase::place(admin, name, &order).await?);
             while !report.is_complete() {
                 report.ask_all(admin).await?;
@@ -116,7 +111,7 @@ impl Player {
 
 fn search(erased: &BTreeSet<Id>, place: &str, content: &[u8]) -> Checked {
     let marks = Vec::from_iter(erased.iter().map(|id| mark(*id)));
-    let mut starts = (0..content.len()).filter(|at| content[*at] == b'<');
+    let mut starts = memchr::memchr_iter(b'<', content);
     let found =
         starts.find_map(|at| marks.iter().find(|it| content[at..].starts_with(it.as_bytes())));
     found.map_or(Ok(()), |it| broken("erased bytes", format!("{place} has {it}")))

@@ -94,10 +94,9 @@ impl Player {
             let found = deleted::list(admin).await?.into_iter().find(|deleted| deleted.id == id);
             match found {
                 Some(deleted)
-                    if deleted
-                        .partitions
-                        .iter()
-                        .any(|remains| matches!(remains, Remains::Unknown(_))) =>
+                    if deleted.partitions.iter().any(|remains| {
+                        matches!(remains, Remains::Part { silent: Some(_), .. })
+                    }) =>
                 {
                     Err(kalda_client::Error::Timeout(deleted.lacks().join("; ")).into())
                 }

@@ -23,7 +23,7 @@ pub struct ObjectReport {
     /// The objects that its replicas refer to.
     #[serde(with = "as_text")]
     pub objects: ObjectSet,
-    /// Those that its set-aside directories refer to.
+    /// Those that its set-aside directories and the logs of its deleted topics refer to.
     #[serde(with = "as_text")]
     pub set_aside: ObjectSet,
     /// Its replicas that have placeholders, and those that it was asked about.
@@ -99,7 +99,7 @@ pub struct Round {
     pub is_complete: bool,
     /// The objects that replicas refer to.
     pub objects: ObjectSet,
-    /// Those that set-aside directories refer to.
+    /// Those that set-aside directories and the logs of deleted topics refer to.
     pub set_aside: ObjectSet,
     /// The topics with `diskless.enable=true`, which may get placeholders at any time.
     pub diskless: BTreeSet<String>,

@@ -246,6 +246,7 @@ impl<'a> Check<'a> {
         let image = tier.node.image();
         let (state, known) = (state(&self.metadata_partitions), image.topics.by_id(key.0));
         let topic = match known {
+            None if image.is_kept(key.0) => TopicState::Kept,
             None => TopicState::Unknown,
             Some(topic)
                 if recovery_of(&image, topic).is_some()

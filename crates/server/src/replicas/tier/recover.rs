@@ -244,6 +244,11 @@ pub(super) async fn inspect(
         if wanted.len() + partitions.max(0) as usize > PARTITIONS_MAX {
             return Err(refused(&format!("one step has room for {PARTITIONS_MAX} partitions")));
         }
+        if image.is_kept(id) {
+            return Err(refused(&format!(
+                "this cluster keeps the deleted topic {name}: run `kalda topic undelete {name}`"
+            )));
+        }
         let known = image.topics.by_id(id);
         let below = known
             .and_then(|it| recovery_of(&image, it))

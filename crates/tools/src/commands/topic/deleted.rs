@@ -23,7 +23,7 @@ pub(super) fn undelete_command() -> Command {
             operand("TOPIC"),
             option("as", "NAME", "Give it this name, for example because its own is taken."),
             option("id", "ID", "The id of the topic, if several of that name were deleted."),
-            flag("partial", "Go on if the records of some partitions are gone. These begin empty."),
+            flag("partial", "Go on if records are gone. A partition gets its longest log, and its groups are moved back to the end."),
             dry_run(),
             json(),
         ])
@@ -82,7 +82,7 @@ async fn named(request: &Request, admin: &Admin) -> Outcome<Vec<Deleted>> {
 fn undelete(request: &Request) -> Outcome {
     let (parsed, old) = (&request.parsed, request.name());
     let name = parsed.value("as")?.unwrap_or(old);
-    let (topic, unserved) = request.connected(async |client| {
+    let (topic, unserved, unmoved) = request.connected(async |client| {
         let admin = client.admin();
         let topic = match <[Deleted; 1]>::try_from(named(request, &admin).await?) {
             Ok([topic]) => topic,
@@ -101,18 +101,19 @@ fn undelete(request: &Request) -> Outcome {
         }
         if !topic.lacks().is_empty() && !parsed.has("partial") {
             return Err(Failure::Message(format!(
-                "{old} cannot be brought back whole: {}. With --partial, these partitions begin empty. Then move the groups that read them with `kalda group seek`.",
+                "{old} cannot be brought back whole: {}. To accept that, add --partial.",
                 topic.lacks().join("; ")
             )));
         }
         let denials = protection(&admin, Names { original: old, copy: name }).await?;
         if request.is_dry_run() {
-            return Ok((topic, Vec::new()));
+            return Ok((topic, Vec::new(), Vec::new()));
         }
         denials.create(&admin, &|note| complain!("{note}")).await?;
         topic.undelete(&admin, name).await?;
         let unserved = topic.unserved(&admin, name).await;
-        Ok((topic, unserved))
+        let unmoved = rewind_groups(&admin, &topic, name).await;
+        Ok((topic, unserved, unmoved))
     })?;
     let open = topic.open_transactions().into_iter().map(|(index, offset)| {
         format!("partition {index}: the transactions that were open from offset {offset} on count as aborted in this topic, whatever their outcome in others")
@@ -123,7 +124,8 @@ fn undelete(request: &Request) -> Outcome {
             at.partition
         )
     });
-    let lacks = Vec::from_iter(topic.lacks().into_iter().chain(open).chain(unserved));
+    let lacks =
+        Vec::from_iter(topic.lacks().into_iter().chain(open).chain(unserved).chain(unmoved));
     let what = if name == old { format!("topic {old}") } else { format!("topic {old} as {name}") };
     request.report(
         ["Undeleted", "undelete"],
@@ -132,6 +134,27 @@ fn undelete(request: &Request) -> Outcome {
     )?;
     lacks.iter().for_each(|lack| complain!("Not whole: {lack}."));
     if lacks.is_empty() { Ok(()) } else { Err(Failure::Code(INCOMPLETE)) }
+}
+
+/// Returns what it could not do. The topic is back by now, so that is no failure of the command.
+async fn rewind_groups(admin: &Admin, topic: &Deleted, name: &str) -> Vec<String> {
+    let unmoved = |who: &str, error| {
+        format!("{who} may be beyond the end of a partition, and need `kalda group seek` ({error})")
+    };
+    let outcomes = match topic.rewind_groups(admin, name).await {
+        Ok(outcomes) => outcomes,
+        Err(error) => return vec![unmoved("groups", error)],
+    };
+    let mut lacks = Vec::new();
+    for (group, outcome) in outcomes {
+        match outcome {
+            Ok(()) => {
+                complain!("Moved the group {group} back to the end of the remaining records.")
+            }
+            Err(error) => lacks.push(unmoved(&format!("the group {group}"), error)),
+        }
+    }
+    lacks
 }
 
 /// Under another name, the records must have no new readers.

@@ -50,8 +50,8 @@ pub(crate) struct Diskless {
     queue: Mutex<write::Queue>,
     /// The last shelf whose name is in the store. Held while it is written: R2 allows one write per second and key.
     shelf: tokio::sync::Mutex<Option<Shelf>>,
-    /// What the set-aside directories refer to.
-    set_aside: Mutex<BTreeMap<PathBuf, ObjectSet>>,
+    /// What closed logs refer to, by their directory and their end.
+    closed: Mutex<BTreeMap<(PathBuf, i64), ObjectSet>>,
     /// The topics with placeholders, on the broker that has the inventory.
     in_use: Mutex<Option<BTreeSet<String>>>,
     /// Why no objects are deleted, with the topic that is the cause.
@@ -88,7 +88,7 @@ impl Diskless {
             keys: Keys::new(settings.layout.prefix(), &node.cluster_id),
             queue: Mutex::new(write::Queue::new(&*node.rng)),
             shelf: tokio::sync::Mutex::default(),
-            set_aside: Mutex::default(),
+            closed: Mutex::default(),
             in_use: Mutex::default(),
             sweep_problem: Mutex::default(),
             arrived: Notify::new(),

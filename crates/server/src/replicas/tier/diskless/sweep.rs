@@ -2,7 +2,6 @@
 //! harm nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -61,24 +60,33 @@ pub(crate) async fn report(
                 is_known.ok()?.then_some(())?;
             }
         }
-        Some(ObjectReport { set_aside: of_set_aside(&replicas)?, ..report })
+        Some(ObjectReport { set_aside: of_closed(&replicas, &image)?, ..report })
     };
     tier.aside(look).await.ok()?
 }
 
-/// An operator may bring such a directory back. It does not change, so it is read once.
-fn of_set_aside(replicas: &Replicas) -> Option<ObjectSet> {
-    let cache = &replicas.tier.as_ref()?.diskless.set_aside;
-    let (mut before, mut now) = (std::mem::take(&mut *cache.lock()), BTreeMap::<PathBuf, _>::new());
-    let mut all = ObjectSet::default();
-    for directory in replicas.node.directories.iter().filter(|it| !it.storage.is_offline()) {
-        for path in directory.storage.partitions().ok()?.set_aside {
-            let objects = before
-                .remove(&path)
-                .or_else(|| Tally::objects_in(&*replicas.node.disk, &path).ok())?;
-            all.extend(&objects);
-            now.insert(path, objects);
+/// The objects of the logs that an operator may bring back: set-aside directories, and those of deleted topics. A closed
+/// log does not change, so it is read once.
+fn of_closed(replicas: &Replicas, image: &Image) -> Option<ObjectSet> {
+    // A topic that is deleted a second time has the same path, and a later end.
+    let kept = replicas.kept.paths(image)?.into_iter();
+    let mut logs = Vec::from_iter(kept.map(|(path, offsets)| (path, offsets.end)));
+    for directory in &replicas.node.directories {
+        if !directory.storage.is_offline() {
+            let set_aside = directory.storage.partitions().ok()?.set_aside;
+            logs.extend(set_aside.into_iter().map(|path| (path, 0)));
+        } else if image.kept_topics().next().is_some() {
+            return None;
         }
+    }
+    let cache = &replicas.tier.as_ref()?.diskless.closed;
+    let (mut before, mut now) = (std::mem::take(&mut *cache.lock()), BTreeMap::new());
+    let mut all = ObjectSet::default();
+    for log in logs {
+        let read = || Tally::objects_in(&*replicas.node.disk, &log.0).ok();
+        let objects = before.remove(&log).or_else(read)?;
+        all.extend(&objects);
+        now.insert(log, objects);
     }
     *cache.lock() = now;
     Some(all)
@@ -281,12 +289,7 @@ async fn sweep(
     // A broker with newer metadata may have reported a new topic.
     let image = tier.node.image();
     let has_topic = |id: &str| id.parse().is_ok_and(|id| image.topics.by_id(id).is_some());
-    // No replica names the objects of a deleted topic, so all wait for longer than it is kept.
-    let kept = image.kept_topics().filter(|(_, head)| head.is_diskless);
-    let kept_ms =
-        kept.map(|(_, head)| (head.until_ms - head.deleted_ms).saturating_add(60_000)).max();
     let delay_ms = if is_erased(&image, stored) { 0 } else { tier.settings.delete_delay_ms };
-    let delay_ms = delay_ms.max(kept_ms.unwrap_or(0));
     let mut due = next.on_round(&round, has_topic, (tier.node.clock.wall_ms(), delay_ms));
     let held = hold_for_recovery(tier, &next, &mut due).await;
     let empty = next.take_empty_shelf(&round);
