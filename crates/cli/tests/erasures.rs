@@ -231,6 +231,9 @@ async fn an_erasure_names_the_dead_letters_that_it_may_not_erase_or_read() {
     assert_eq!(serde_json::from_str::<Value>(&report).unwrap()["deadLetters"], named);
     deny(&broker, "Read", "dlq.t");
     assert_has(&erase(&broker, "t --key anna", 4), &["Unchecked:  the dead letters in dlq.t"]);
+    deny(&broker, "DescribeConfigs", "t");
+    let refused = run(&broker, "topic erase t --partition 0 --offset 0", "").unwrap_err();
+    assert_has(&refused, &["Nothing was erased", "needs DescribeConfigs"]);
 }
 
 #[tokio::test]
