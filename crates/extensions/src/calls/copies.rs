@@ -31,16 +31,4 @@ pub enum Query {
     },
 }
 
-impl Query {
-    /// Reads what follows the [`PREFIX`].
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        serde_json::from_str(text).ok()
-    }
-
-    /// The text of the request.
-    #[must_use]
-    pub fn text(&self) -> String {
-        format!("{PREFIX}{}", serde_json::json!(self))
-    }
-}
+json_query!(Query);

@@ -39,19 +39,7 @@ pub struct Loss {
     pub led_in_epoch: Option<i32>,
 }
 
-impl Query {
-    /// Parses the text behind [`PREFIX`].
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        serde_json::from_str(text).ok()
-    }
-
-    /// The text of the call.
-    #[must_use]
-    pub fn text(&self) -> String {
-        format!("{PREFIX}{}", serde_json::json!(self))
-    }
-}
+json_query!(Query);
 
 impl Loss {
     /// Whether the partition has continued without the records. Until then, another replica may have them.

@@ -3,6 +3,25 @@
 //! A call is a text in a tagged field of DescribeCluster, and so is its result. A node returns an empty text for a
 //! call that it does not know, and Apache Kafka for every call.
 
+/// Gives a query its text: the `PREFIX` of its module, and then the query as JSON.
+macro_rules! json_query {
+    ($query:ty) => {
+        impl $query {
+            /// Reads what follows the [`PREFIX`].
+            #[must_use]
+            pub fn parse(text: &str) -> Option<Self> {
+                serde_json::from_str(text).ok()
+            }
+
+            /// The text of the request.
+            #[must_use]
+            pub fn text(&self) -> String {
+                format!("{PREFIX}{}", serde_json::json!(self))
+            }
+        }
+    };
+}
+
 pub mod backup;
 pub mod copies;
 pub mod erase;

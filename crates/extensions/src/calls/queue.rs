@@ -33,19 +33,8 @@ pub enum Step {
     DropForgotten,
 }
 
-/// The failed records that were listed or changed, or the code of an error after which another leader may respond.
+/// The failed records after the step, among its ranges if it has some. So a repeated call has the same reply.
+/// Otherwise the code of an error after which another leader may respond.
 pub type Reply = Result<Marks, i16>;
 
-impl Query {
-    /// Reads what follows the [`PREFIX`].
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        serde_json::from_str(text).ok()
-    }
-
-    /// The text of the request.
-    #[must_use]
-    pub fn text(&self) -> String {
-        format!("{PREFIX}{}", serde_json::json!(self))
-    }
-}
+json_query!(Query);
