@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use kalda_client::Acknowledge;
+use kalda_client::admin::{ConfigResource, ResourceType};
 use serde_json::Value;
 
 use crate::nouns::Shell;
@@ -51,6 +52,15 @@ async fn a_queue_keeps_its_order_and_its_failures_and_retries_them_for_itself() 
     shell.refuses("queue create q --pauses soon", "soon is no pause");
     shell.refuses("queue create q --attempts 99", "share.delivery.count.limit");
     shell.refuses("group alter q -c kalda.share.retry.pauses=1x", "1x is no pause");
+    let letters = "group alter q -c errors.deadletterqueue.topic.name";
+    shell.refuses(&format!("{letters}=dead"), "must start with `dlq.`");
+    shell.ok("feature downgrade share.version=1");
+    shell.refuses(&format!("{letters}=dlq.q"), "feature upgrade share.version=2");
+    shell.ok("topic create dlq.closed");
+    shell.refuses(
+        &format!("{letters}=dlq.closed"),
+        "needs errors.deadletterqueue.group.enable=true",
+    );
     shell.refuses("queue failed q", "There is no share group q");
     shell.shows("queue create q -t jobs --pauses 200ms --order-by-key", "new topic jobs");
     shell.ok("group alter plain -c share.auto.offset.reset=earliest");
@@ -94,6 +104,34 @@ async fn a_queue_keeps_its_order_and_its_failures_and_retries_them_for_itself() 
     }
     shell.shows("queue drop q", "Dropped 1 failed record");
     assert_eq!(failed(&shell, "q"), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_cluster_file_of_the_manual_declares_what_the_command_creates() {
+    let shell = Shell::start(&[("share.coordinator.state.topic.num.partitions", "1")]).await;
+    let page = include_str!("../../../docs/share-groups.md");
+    let file = page.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
+    let apply = |text: &str| {
+        std::fs::write(shell.home.path().join("f.yaml"), text).unwrap();
+        shell.call("apply -f f.yaml", "")
+    };
+    let (code, text) = apply(&file.replace("30s", "soon"));
+    assert!(code != 0 && text.contains("soon is no pause"), "{text}");
+    assert_eq!(apply(file).0, 0);
+    shell.shows("queue create other --topic orders --pauses 1s,30s,10m", "on the topic orders");
+    let admin = shell.broker.client().build().unwrap().admin();
+    let settings = async |name: &str| {
+        let group = ConfigResource { kind: ResourceType::Group, name: name.to_owned() };
+        Vec::from_iter(
+            admin
+                .describe_configs(&group)
+                .await
+                .unwrap()
+                .into_iter()
+                .map(|entry| (entry.name, entry.value)),
+        )
+    };
+    assert_eq!(settings("billing").await, settings("other").await);
 }
 
 #[tokio::test(flavor = "multi_thread")]

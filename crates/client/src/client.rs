@@ -276,6 +276,8 @@ impl Client {
         let (config, _) = ConsumerConfig::from_properties(&self.properties)?;
         let share = ShareConfig::from_properties(&self.properties)?;
         let topics = topics.into_iter().map(Into::into).collect();
-        Ok(ShareConsumer::start(share, config, Arc::clone(&self.cluster), topics))
+        // A broker serves the requests of a connection in order, so members that shared one would wait for each other.
+        let cluster = self.cluster.another(self.cluster.config().clone());
+        Ok(ShareConsumer::start(share, config, cluster, topics))
     }
 }

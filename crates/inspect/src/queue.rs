@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::RecordFilter;
 use crate::reader::{self, End, Gap, ReadError, Reader, Selection, Start};
-use crate::schemas::Schemas;
+use crate::schemas::{Encoded, Schemas};
 
 /// So many ranges fit into a call.
 const RANGES_MAX: usize = 1_000;
@@ -66,7 +66,9 @@ impl Failed {
     ) -> std::result::Result<Vec<Gap>, ReadError> {
         let mut gaps = Vec::new();
         for (at, marks) in &self.partitions {
-            for near in marks.all().chunk_by(|one, next| next.first - one.last <= SKIPPED_MAX) {
+            for near in Vec::from_iter(marks.all())
+                .chunk_by(|one, next| next.first - one.last <= SKIPPED_MAX)
+            {
                 let selection = Selection {
                     partition: Some(at.partition),
                     start: Start::Offset(near[0].first),
@@ -98,6 +100,19 @@ impl Failed {
         }
         Ok(gaps)
     }
+}
+
+/// The key and the value of a record as text: JSON if they have a schema.
+#[must_use]
+pub fn content(record: &ConsumedRecord, schemas: &Schemas) -> [Option<String>; 2] {
+    [(Encoded::key(record), &record.key), (Encoded::value(record), &record.value)].map(
+        |(encoded, data)| {
+            let decoded =
+                encoded.and_then(|encoded| schemas.decode(encoded)).map(|decoded| decoded.json);
+            decoded
+                .or_else(|| data.as_deref().map(|data| String::from_utf8_lossy(data).into_owned()))
+        },
+    )
 }
 
 /// Asks the leader of each partition that the group has started to read. `patience` is the wait for a leader.
@@ -135,7 +150,7 @@ pub async fn failed(admin: &Admin, group: &str, patience: Duration) -> Result<Fa
     Ok(failed)
 }
 
-/// Applies `step` to the failed records among the `marks`. Returns how many it has changed.
+/// Applies `step` to the failed records among the `marks`. Returns how many of those records are no longer failed.
 ///
 /// # Errors
 /// The leader refuses, or does not respond. Some records may have changed.
@@ -147,10 +162,10 @@ pub async fn change(
     patience: Duration,
 ) -> Result<i64> {
     let mut count = 0;
-    for some in marks.all().chunks(RANGES_MAX) {
+    for some in Vec::from_iter(marks.all()).chunks(RANGES_MAX) {
         let step = step(some.iter().map(|mark| (mark.first, mark.last)).collect());
-        count +=
-            ask(admin, group, at, step, patience).await?.all().iter().map(Mark::count).sum::<i64>();
+        let left = ask(admin, group, at, step, patience).await?;
+        count += some.iter().map(Mark::count).sum::<i64>() - left.records(Fate::Failed);
     }
     Ok(count)
 }

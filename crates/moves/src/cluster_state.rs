@@ -1,4 +1,4 @@
-//! What a cluster has beside its topics: settings, quotas, users, ACLs, and the offsets of share
+//! What a cluster has beside its topics: settings, quotas, users, ACLs, and the progress of share
 //! groups. A restore only adds. What the target has already stays as it is.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use kalda_client::admin::{
     Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, ConfigSource, GroupListing, QuotaEntity,
     QuotaMatch, QuotaPart, Quotas, ResourceType, ShareOffset,
 };
 use kalda_client::{Admin, ErrorCode, OffsetSpec, Uuid};
+use kalda_extensions::state::queue::Progress;
 use kalda_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RestoredScramCredential,
 };
@@ -52,11 +54,15 @@ pub(crate) struct ClusterState {
     pub(crate) acls: Vec<SavedAcl>,
     /// Topic, partition and start offset, by group.
     pub(crate) share_offsets: BTreeMap<String, Vec<(String, i32, i64)>>,
+    /// The finished, waiting and failed records of a partition, by group, topic and index.
+    #[serde(default)]
+    pub(crate) share_progress: BTreeMap<String, BTreeMap<String, BTreeMap<i32, Progress>>>,
     #[serde(default)]
     pub(crate) share_repeats: Vec<ShareRepeat>,
 }
 
-/// Records above its start offset that a share group has finished. No request tells which, so a copy delivers them again.
+/// Records above its start offset that a share group has finished. Apache Kafka and Kalda 0.1 do not tell which,
+/// so a copy delivers them again.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ShareRepeat {
     pub(crate) group: String,
@@ -110,17 +116,23 @@ impl ClusterState {
         let groups = groups.iter().filter(|it| it.group_type.eq_ignore_ascii_case("share"));
         for group in groups.map(|it| it.group_id.clone()) {
             // The ends are older than the lags, so a new record never counts as finished.
+            let with_lag = share_offsets(admin, &group).await?.into_iter();
             let with_lag =
-                share_offsets(admin, &group).await?.into_iter().filter(|it| it.lag.is_some());
-            let wanted = with_lag.map(|it| (it.partition, OffsetSpec::Latest)).collect();
+                with_lag.filter(|(offset, progress)| offset.lag.is_some() && progress.is_empty());
+            let wanted =
+                with_lag.map(|(offset, _)| (offset.partition, OffsetSpec::Latest)).collect();
             let ends = tokio::time::timeout(ENDS_WAIT, admin.list_offsets(&wanted)).await;
             let ends = ends.ok().and_then(|it| it.ok()).unwrap_or_default();
-            for ShareOffset { partition: name, start_offset, lag, .. } in
+            for (ShareOffset { partition: name, start_offset, lag, .. }, progress) in
                 share_offsets(admin, &group).await?
             {
                 let Some(mut start) = start_offset.filter(|start| *start >= 0) else { continue };
                 let (topic, partition) = (name.topic.to_string(), name.partition);
                 match (ends.get(&name).and_then(|it| Some(it.as_ref().ok()?.offset?.0)), lag) {
+                    _ if let Some(progress) = Progress::decode(&progress) => {
+                        let of_group = state.share_progress.entry(group.clone()).or_default();
+                        of_group.entry(topic.clone()).or_default().insert(partition, progress);
+                    }
                     (Some(end), Some(0)) => start = start.max(end),
                     (Some(end), Some(lag @ 1..)) if end - start > lag => {
                         let (group, topic, count) =
@@ -497,8 +509,8 @@ async fn credentials(admin: &Admin, notes: Notes<'_>) -> Result<Vec<Credential>>
     Ok(saved.unwrap_or_default())
 }
 
-async fn share_offsets(admin: &Admin, group: &str) -> Result<Vec<ShareOffset>> {
-    match admin.list_share_group_starts(group).await {
+async fn share_offsets(admin: &Admin, group: &str) -> Result<Vec<(ShareOffset, Bytes)>> {
+    match admin.list_share_group_progress(group).await {
         Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(Vec::new()),
         listed => listed.map_err(Error::about(group)),
     }

@@ -5,12 +5,12 @@
 
 mod committed;
 mod emptied;
+mod excerpt;
 mod header;
 mod imported;
 mod message_set;
 mod record;
 mod stream;
-mod varint;
 
 pub mod builder;
 pub mod compression;
@@ -18,12 +18,14 @@ pub mod control;
 pub mod erase;
 pub mod placeholder;
 pub mod validate;
+pub mod varint;
 
 pub use builder::{BatchBuilder, BatchOptions, NewHeader, Producer, with_producer};
 pub use committed::CommittedFilter;
 pub use compression::{Compression, CompressionError, CompressionType};
 pub use control::{ControlType, EndTxnMarker};
 pub use emptied::emptied;
+pub use excerpt::RecordPlaces;
 pub use header::{
     BATCH_OVERHEAD, BatchHeader, BatchIter, BatchView, LOG_OVERHEAD, MAGIC_V2, MalformedBatch,
     NO_SEQUENCE, NO_TIMESTAMP, TimestampType, claimed_size, sequence_plus, stamp,

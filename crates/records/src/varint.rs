@@ -8,7 +8,7 @@ pub(crate) fn put_i32(out: &mut Vec<u8>, value: i32) {
 }
 
 /// Appends `value` to `out`.
-pub(crate) fn put_i64(out: &mut Vec<u8>, value: i64) {
+pub fn put_i64(out: &mut Vec<u8>, value: i64) {
     put_u64(out, ((value << 1) ^ (value >> 63)) as u64);
 }
 
@@ -44,6 +44,12 @@ pub(crate) fn read_i32<E>(next: impl FnMut() -> Result<u8, E>) -> Result<Option<
 pub(crate) fn read_i64<E>(next: impl FnMut() -> Result<u8, E>) -> Result<Option<i64>, E> {
     let Some(raw) = read_raw(next, 10)? else { return Ok(None) };
     Ok(Some((raw >> 1) as i64 ^ -((raw & 1) as i64)))
+}
+
+/// Takes a 64-bit integer from the beginning of `bytes`.
+#[inline]
+pub fn take_i64(bytes: &mut &[u8]) -> Option<i64> {
+    read_i64(|| bytes.split_off_first().copied().ok_or(())).ok()?
 }
 
 #[inline]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use kalda_model::TopicPartition;
 use kalda_protocol::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
@@ -12,7 +13,6 @@ use kalda_protocol::messages::delete_share_group_offsets::{
 };
 use kalda_protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
-    DescribeShareGroupOffsetsResponsePartition,
 };
 use kalda_protocol::messages::share_group_describe::{self, ShareGroupDescribeRequest};
 
@@ -66,6 +66,14 @@ pub struct ShareOffset {
     pub leader_epoch: i32,
 }
 
+/// What a description of the offsets includes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Detail {
+    Offset,
+    Start,
+    Progress,
+}
+
 impl Admin {
     /// Describes a share group.
     ///
@@ -97,7 +105,12 @@ impl Admin {
     /// # Errors
     /// As [`Self::describe_share_group`].
     pub async fn list_share_group_offsets(&self, group: &str) -> Result<Vec<ShareOffset>> {
-        self.share_offsets(group, |found| found.start_offset).await
+        Ok(self
+            .share_offsets(group, Detail::Offset)
+            .await?
+            .into_iter()
+            .map(|(offset, _)| offset)
+            .collect())
     }
 
     /// Where a share group continues. Unlike [`Self::list_share_group_offsets`], it also has the start offset
@@ -106,17 +119,35 @@ impl Admin {
     /// # Errors
     /// As [`Self::describe_share_group`].
     pub async fn list_share_group_starts(&self, group: &str) -> Result<Vec<ShareOffset>> {
-        self.share_offsets(group, |found| found.start_offset.max(found.kalda_unread_start)).await
+        Ok(self
+            .share_offsets(group, Detail::Start)
+            .await?
+            .into_iter()
+            .map(|(offset, _)| offset)
+            .collect())
+    }
+
+    /// As [`Self::list_share_group_starts`], with what the group has done beyond each start. That is empty unless all
+    /// brokers are Kalda 0.2 or later.
+    #[doc(hidden)]
+    pub async fn list_share_group_progress(
+        &self,
+        group: &str,
+    ) -> Result<Vec<(ShareOffset, Bytes)>> {
+        self.share_offsets(group, Detail::Progress).await
     }
 
     async fn share_offsets(
         &self,
         group: &str,
-        start: fn(&DescribeShareGroupOffsetsResponsePartition) -> i64,
-    ) -> Result<Vec<ShareOffset>> {
+        detail: Detail,
+    ) -> Result<Vec<(ShareOffset, Bytes)>> {
         let asked =
             DescribeShareGroupOffsetsRequestGroup { group_id: group.to_owned(), topics: None };
-        let request = DescribeShareGroupOffsetsRequest { groups: vec![asked] };
+        let request = DescribeShareGroupOffsetsRequest {
+            groups: vec![asked],
+            kalda_wants_progress: detail == Detail::Progress,
+        };
         self.with_retries("listShareGroupOffsets", async || {
             let (_, connection) = coordinator::reach(&self.cluster, group).await?;
             let response = connection.call(&request).await?;
@@ -126,9 +157,11 @@ impl Admin {
             for topic in described.topics {
                 for found in topic.partitions {
                     let known = |number: i64| (number >= 0).then_some(number);
-                    let start_offset = known(start(&found));
+                    let unread =
+                        known(found.kalda_unread_start).filter(|_| detail != Detail::Offset);
+                    let start_offset = known(found.start_offset).or(unread);
                     Error::check(found.error_code, found.error_message)?;
-                    offsets.push(ShareOffset {
+                    let offset = ShareOffset {
                         partition: TopicPartition::new(
                             topic.topic_name.as_str(),
                             found.partition_index,
@@ -136,10 +169,11 @@ impl Admin {
                         start_offset,
                         lag: known(found.lag),
                         leader_epoch: found.leader_epoch,
-                    });
+                    };
+                    offsets.push((offset, found.kalda_progress));
                 }
             }
-            offsets.sort_by(|a, b| a.partition.cmp(&b.partition));
+            offsets.sort_by(|(a, _), (b, _)| a.partition.cmp(&b.partition));
             Ok(offsets)
         })
         .await
@@ -154,11 +188,27 @@ impl Admin {
         group: &str,
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<()> {
+        let plain =
+            offsets.iter().map(|(partition, start)| (partition.clone(), (*start, Bytes::new())));
+        self.alter_share_group_progress(group, &plain.collect()).await
+    }
+
+    /// The same, with what [`Self::list_share_group_progress`] has returned. Older brokers store only the offsets.
+    #[doc(hidden)]
+    pub async fn alter_share_group_progress(
+        &self,
+        group: &str,
+        offsets: &BTreeMap<TopicPartition, (i64, Bytes)>,
+    ) -> Result<()> {
         let mut topics: BTreeMap<&str, Vec<AlterShareGroupOffsetsRequestPartition>> =
             BTreeMap::new();
-        for (partition, start_offset) in offsets {
+        for (partition, (start_offset, progress)) in offsets {
             let (partition_index, start_offset) = (partition.partition, *start_offset);
-            let altered = AlterShareGroupOffsetsRequestPartition { partition_index, start_offset };
+            let altered = AlterShareGroupOffsetsRequestPartition {
+                partition_index,
+                start_offset,
+                kalda_progress: progress.clone(),
+            };
             topics.entry(&partition.topic).or_default().push(altered);
         }
         let topics = topics.into_iter().map(|(name, partitions)| {

@@ -20,7 +20,7 @@ pub use group::{
     ShareStateInitialized, ShareTopic, ShareTopics,
 };
 pub use state::{
-    DeleteShareState, InitializeShareState, ReadShareState, ReadShareSummary,
+    DeleteShareState, Deliveries, InitializeShareState, ReadShareState, ReadShareSummary,
     ShareCoordinatorSettings, ShareKeyOf, ShareStateShard, StoredShareState, WriteShareState,
 };
 
@@ -93,6 +93,12 @@ impl StateBatch {
 #[must_use]
 pub fn encode_marks(marks: Option<&Marks>) -> Bytes {
     marks.map(|marks| marks.encode().into()).unwrap_or_default()
+}
+
+/// Chooses among the two lists of [`Deliveries::batches_of_message`].
+#[must_use]
+pub fn exact_batches<B>(plain: Vec<B>, exact: Vec<B>) -> Vec<B> {
+    if exact.is_empty() { plain } else { exact }
 }
 
 /// Converts to and from the type of a message. `None` for a state that Kafka does not store.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kalda_client::admin::{GroupListing, ShareOffset};
 use kalda_client::{Admin, CommittedOffset, CommittedOffsets, ErrorCode, TopicPartition};
+use kalda_extensions::state::queue::Progress;
 use tokio::task::JoinSet;
 
 use super::topics::TargetTopics;
@@ -26,7 +27,11 @@ pub(super) struct Group {
     pub(super) missing: CommittedOffsets,
     /// Its offsets in the target.
     here: CommittedOffsets,
+    /// What a share group has done in the source beyond its offsets.
+    progress: Progresses,
 }
+
+type Progresses = BTreeMap<TopicPartition, Progress>;
 
 /// The offsets that the broker with the duty has seen in the source, by group.
 #[derive(Default)]
@@ -110,27 +115,48 @@ pub(super) fn problem(group: &str, text: impl std::fmt::Display) -> Problem {
 
 impl Group {
     async fn read(clusters: Clusters<'_>, listing: GroupListing, ends: &Offsets) -> Result<Self> {
-        let mut offsets = committed(clusters.source, &listing, ShareStart::Next).await?;
+        let (mut offsets, all) = committed(clusters.source, &listing, ShareStart::Next).await?;
         offsets
             .retain(|name, it| ends.get(name).map(|end| it.offset = it.offset.min(*end)).is_some());
         // The leader epochs of the source mean nothing in the target.
         offsets.values_mut().for_each(|it| it.leader_epoch = None);
+        let cut = |(name, progress): (TopicPartition, Progress)| {
+            ends.get(&name).map(|end| (name, progress.until(*end)))
+        };
+        let progress: Progresses = all.into_iter().filter_map(cut).collect();
         let (mut missing, mut here) = (offsets.clone(), CommittedOffsets::new());
         if !missing.is_empty() {
-            here = committed(clusters.target, &listing, ShareStart::Stored).await?;
+            let progress_here;
+            (here, progress_here) =
+                committed(clusters.target, &listing, ShareStart::Stored).await?;
+            let lacks_progress =
+                |name: &TopicPartition| match (progress.get(name), progress_here.get(name)) {
+                    (Some(wanted), Some(found)) => wanted != found,
+                    // An older broker stores only the offset. The group may repeat records, but must lose none.
+                    (Some(wanted), None) => {
+                        wanted.marks.failed().next().is_some() || wanted.marks.forgotten > 0
+                    }
+                    (None, _) => false,
+                };
             missing.retain(|name, wanted| {
                 here.get(name)
                     .is_none_or(|it| (it.offset, &it.metadata) != (wanted.offset, &wanted.metadata))
+                    || lacks_progress(name)
             });
         }
-        Ok(Self { listing, offsets, missing, here })
+        Ok(Self { listing, offsets, missing, here, progress })
     }
 
     pub(super) async fn commit(&self, target: &Admin) -> std::result::Result<(), Problem> {
         let id = &self.listing.group_id;
         let committed = if is_share(&self.listing) {
-            let starts = self.missing.iter().map(|(name, it)| (name.clone(), it.offset)).collect();
-            target.alter_share_group_offsets(id, &starts).await
+            let encoded =
+                |name| self.progress.get(name).map(Progress::encode).unwrap_or_default().into();
+            let starts = self
+                .missing
+                .iter()
+                .map(|(name, start)| (name.clone(), (start.offset, encoded(name))));
+            target.alter_share_group_progress(id, &starts.collect()).await
         } else {
             target.alter_group_offsets(id, &self.missing).await
         };
@@ -190,7 +216,8 @@ impl Seen {
                 continue;
             }
             let read = |admin| committed(admin, &seen.listing, ShareStart::Stored);
-            let (Ok(there), Ok(here)) = (read(clusters.source).await, read(clusters.target).await)
+            let (Ok((there, _)), Ok((here, _))) =
+                (read(clusters.source).await, read(clusters.target).await)
             else {
                 continue;
             };
@@ -248,32 +275,35 @@ async fn committed(
     admin: &Admin,
     listing: &GroupListing,
     which: ShareStart,
-) -> Result<CommittedOffsets> {
-    let read = if is_share(listing) {
-        let listed = match which {
-            ShareStart::Next => admin.list_share_group_starts(&listing.group_id).await,
-            ShareStart::Stored => admin.list_share_group_offsets(&listing.group_id).await,
-        };
-        listed.map(|all| {
-            let starts = all.into_iter().filter_map(|it| Some((which.of(&it)?, it.partition)));
-            starts.map(|(at, name)| (name, CommittedOffset::at(at))).collect()
-        })
-    } else {
-        admin.list_group_offsets(&listing.group_id).await
-    };
-    match read {
-        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {
-            Ok(CommittedOffsets::new())
+) -> Result<(CommittedOffsets, Progresses)> {
+    let read = async {
+        let (id, mut progresses) = (&listing.group_id, Progresses::new());
+        if !is_share(listing) {
+            return Ok((admin.list_group_offsets(id).await?, progresses));
         }
+        let mut offsets = CommittedOffsets::new();
+        if matches!(which, ShareStart::Stored) {
+            let stored = admin.list_share_group_offsets(id).await?.into_iter();
+            offsets.extend(stored.filter_map(|found| {
+                Some((found.partition, CommittedOffset::at(found.start_offset?)))
+            }));
+        }
+        for (ShareOffset { partition, start_offset, lag, .. }, progress) in
+            admin.list_share_group_progress(id).await?
+        {
+            let progress = Progress::decode(&progress);
+            if let (ShareStart::Next, Some(start)) = (which, start_offset) {
+                // Apache Kafka stores a start offset only with a later acknowledgement. A group without lag has
+                // finished all records up to any end that was read before.
+                let start = if lag == Some(0) && progress.is_none() { i64::MAX } else { start };
+                offsets.insert(partition.clone(), CommittedOffset::at(start));
+            }
+            progresses.extend(progress.map(|progress| (partition, progress)));
+        }
+        Ok::<_, kalda_client::Error>((offsets, progresses))
+    };
+    match read.await {
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(Default::default()),
         read => Ok(read?),
-    }
-}
-
-impl ShareStart {
-    fn of(self, offset: &ShareOffset) -> Option<i64> {
-        let start = offset.start_offset.filter(|start| *start >= 0)?;
-        // Apache Kafka stores a start offset only with a later acknowledgement. A group without lag has
-        // finished all records up to any end that was read before.
-        Some(if matches!(self, Self::Next) && offset.lag == Some(0) { i64::MAX } else { start })
     }
 }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use kalda_client::{Admin, CommittedOffset, CommittedOffsets, ErrorCode, TopicPartition, Uuid};
+use kalda_extensions::state::queue::Progress;
 use kalda_model::ProducerId;
 use kalda_protocol::DecodeError;
 use kalda_protocol::stored::decode_versioned_lenient;
@@ -32,7 +33,7 @@ type Commit = (i64, Option<(CommittedOffset, Uuid)>);
 #[derive(Default)]
 pub(super) struct Groups {
     of_consumers: BTreeMap<String, CommittedOffsets>,
-    of_shares: BTreeMap<String, Offsets>,
+    of_shares: BTreeMap<String, BTreeMap<TopicPartition, (i64, Option<Progress>)>>,
     /// The groups that get records again.
     pub(super) shortfalls: Vec<Shortfall>,
 }
@@ -95,7 +96,14 @@ impl Groups {
         for (group, offsets) in &snapshot.state.share_offsets {
             for (topic, index, offset) in offsets {
                 if let Some(partition) = renamed(topic, *index) {
-                    groups.of_shares.entry(group.clone()).or_default().insert(partition, *offset);
+                    let of_group = snapshot.state.share_progress.get(group);
+                    let progress =
+                        of_group.and_then(|topics| topics.get(topic)?.get(index)).cloned();
+                    groups
+                        .of_shares
+                        .entry(group.clone())
+                        .or_default()
+                        .insert(partition, (*offset, progress));
                 }
             }
         }
@@ -150,8 +158,8 @@ impl Groups {
         ))
     }
 
-    /// Commits the offsets, none beyond the end of its restored log.
-    pub(super) async fn commit(self, admin: &Admin, ends: &Offsets) -> Result<()> {
+    /// Commits the offsets, none beyond the end of its restored log. Returns what the brokers have not stored.
+    pub(super) async fn commit(self, admin: &Admin, ends: &Offsets) -> Result<Vec<Shortfall>> {
         for (group, mut offsets) in self.of_consumers {
             offsets.retain(|partition, it| {
                 ends.get(partition).map(|end| it.offset = it.offset.min(*end)).is_some()
@@ -160,18 +168,44 @@ impl Groups {
                 admin.alter_group_offsets(&group, &offsets).await.map_err(Error::about(&group))?;
             }
         }
-        for (group, mut offsets) in self.of_shares {
-            offsets.retain(|partition, it| {
-                ends.get(partition).map(|end| *it = (*it).min(*end)).is_some()
-            });
+        let mut shortfalls = Vec::new();
+        for (group, saved) in self.of_shares {
+            let (mut offsets, mut needs_progress) = (BTreeMap::new(), BTreeSet::new());
+            for (partition, (start, progress)) in saved {
+                let Some(&end) = ends.get(&partition) else { continue };
+                let (start, progress) =
+                    (start.min(end), progress.map(|progress| progress.until(end)));
+                if progress.as_ref().is_some_and(|progress| *progress != Progress::at(start)) {
+                    needs_progress.insert(partition.clone());
+                }
+                offsets.insert(
+                    partition,
+                    (start, progress.as_ref().map(Progress::encode).unwrap_or_default().into()),
+                );
+            }
             if !offsets.is_empty() {
                 admin
-                    .alter_share_group_offsets(&group, &offsets)
+                    .alter_share_group_progress(&group, &offsets)
                     .await
                     .map_err(Error::about(&group))?;
             }
+            if needs_progress.is_empty() {
+                continue;
+            }
+            let stored =
+                admin.list_share_group_progress(&group).await.map_err(Error::about(&group))?;
+            let plain = stored
+                .into_iter()
+                .filter(|(_, progress)| progress.is_empty())
+                .map(|(offset, _)| offset.partition);
+            shortfalls.extend(plain.filter(|at| needs_progress.contains(at)).map(|at| {
+                let cause = format!(
+                    "share group {group} has only its start offset, and no failed records, because a broker is older than Kalda 0.2"
+                );
+                Shortfall::of(&at.topic, Some(at.partition), cause)
+            }));
         }
-        Ok(())
+        Ok(shortfalls)
     }
 }
 

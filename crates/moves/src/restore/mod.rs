@@ -169,7 +169,7 @@ pub async fn restore(
         denials.create(admin, notes).await?;
         let filling =
             fill::fill_topics(&leaders, repository, &mut plan, &planned, &mut recovered, notes);
-        groups.commit(admin, &Box::pin(filling).await?).await?;
+        shortfalls.extend(groups.commit(admin, &Box::pin(filling).await?).await?);
         if let count @ 1.. = plan.erasures.removed() {
             notes(format!(
                 "{count} record(s) of the backup are left out, because this cluster has erased them."

@@ -185,6 +185,7 @@ fn between([earlier, later]: [Option<Manifest>; 2], at_ms: i64) -> Snapshot {
         // The offsets of share groups have no history.
         snapshot.state = state;
         snapshot.state.share_offsets.clear();
+        snapshot.state.share_progress.clear();
         snapshot.state.share_repeats.clear();
     }
     snapshot.numbers.push(summary.number);

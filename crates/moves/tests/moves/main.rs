@@ -23,8 +23,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kalda_bucket::MemoryBucket;
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic};
-use kalda_client::{Admin, CommittedOffset, OffsetSpec, Producer, Record, Seek, TopicPartition};
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
+use kalda_client::{
+    Acknowledge, Admin, CommittedOffset, OffsetSpec, Producer, Record, Seek, TopicPartition,
+};
+use kalda_inspect::queue;
 use kalda_moves::{Error, Key, Point, Repository, RestoreOptions, Restored, SaveOptions, Summary};
 use kalda_testing::Broker;
 
@@ -129,6 +132,57 @@ impl Cluster {
         consumer.close().await.unwrap();
         let shown = self.admin.list_share_group_offsets(group).await.unwrap();
         assert_eq!(shown[0].start_offset, None, "Kafka shows no offset for such a group");
+    }
+
+    /// Lets the queue `g` reject, release and accept the three records of `t`. A released record waits for an hour.
+    async fn work_queue(&self) {
+        self.admin.alter_share_group_offsets("g", &[(first("t"), 0)].into()).await.unwrap();
+        let group = ConfigResource { kind: ResourceType::Group, name: "g".to_owned() };
+        let pauses = ConfigChange {
+            name: "kalda.share.retry.pauses".to_owned(),
+            value: Some("1h".to_owned()),
+            op: AlterOp::Set,
+        };
+        self.admin.alter_configs(&group, &[pauses]).await.unwrap();
+        self.work("t", &[Acknowledge::Reject, Acknowledge::Release, Acknowledge::Accept]).await;
+    }
+
+    /// Gives each verdict to one record. Returns their offsets.
+    async fn work(&self, topic: &str, verdicts: &[Acknowledge]) -> Vec<i64> {
+        let client =
+            self.broker.client().set("group.id", "g").set("share.acknowledgement.mode", "explicit");
+        let (mut consumer, mut offsets) =
+            (client.build().unwrap().share_consumer([topic]).unwrap(), Vec::new());
+        while offsets.len() < verdicts.len() {
+            let polled = consumer.poll(Duration::from_secs(60)).await.unwrap();
+            assert!(!polled.is_empty(), "{offsets:?}");
+            for shared in polled {
+                consumer.acknowledge(&shared.record, verdicts[offsets.len()]).unwrap();
+                offsets.push(shared.record.offset.0);
+            }
+        }
+        consumer.commit().await.unwrap();
+        consumer.close().await.unwrap();
+        offsets
+    }
+
+    /// After [`Self::work_queue`] in the original: the first record is failed, the second waits, and the third is done.
+    async fn check_queue(&self, topic: &str) {
+        let (at, patience) = (first(topic), Duration::from_secs(60));
+        let failed = queue::ask(&self.admin, "g", &at, queue::Step::List, patience).await.unwrap();
+        assert_eq!(
+            Vec::from_iter(failed.all().map(|mark| (mark.first, mark.last, mark.deliveries))),
+            [(0, 0, 1)]
+        );
+        write(&self.producer(), topic, "d").await;
+        assert_eq!(self.work(topic, &[Acknowledge::Accept]).await, [3]);
+        queue::change(&self.admin, ("g", &at), &failed, queue::Step::Retry, patience)
+            .await
+            .unwrap();
+        assert_eq!(self.work(topic, &[Acknowledge::Accept]).await, [0]);
+        let offsets = self.admin.list_share_group_offsets("g").await.unwrap();
+        let found = offsets.iter().find(|offset| offset.partition == at).unwrap();
+        assert_eq!((found.start_offset, found.lag), (Some(1), Some(1)));
     }
 
     async fn committed(&self, group: &str, topic: &str) -> Option<i64> {

@@ -463,6 +463,15 @@ async fn a_share_group_that_has_got_no_record_yet_keeps_its_start() {
 }
 
 #[tokio::test]
+async fn a_queue_keeps_its_failed_waiting_and_finished_records() {
+    let pair = Pair::new("a b c").await;
+    pair.start_with(MirrorPlan::default()).await.unwrap();
+    pair.source.work_queue().await;
+    pair.switch(Scope::All, 60).await.unwrap();
+    pair.target.check_queue("t").await;
+}
+
+#[tokio::test]
 async fn the_groups_of_a_view_are_copied_or_named() {
     let pair = Pair::new("a b c").await;
     for view in ["both", "missing"] {

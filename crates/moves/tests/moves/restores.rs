@@ -5,7 +5,7 @@ use kalda_client::admin::{
     PatternFilter, PatternKind, Permission, QuotaMatch, QuotaPart, ResourceKind, ResourceType,
     ScramChange, ScramMechanism,
 };
-use kalda_client::{Acknowledge, BrokerId, ConsumerGroupMetadata, ErrorCode};
+use kalda_client::{BrokerId, ConsumerGroupMetadata, ErrorCode};
 use kalda_moves::Part;
 use kalda_moves::query::{self, Credential, Query};
 
@@ -143,22 +143,14 @@ async fn a_share_group_that_has_got_no_record_yet_skips_none() {
 }
 
 #[tokio::test]
-async fn a_share_group_that_gets_finished_records_again_is_named() {
+async fn a_queue_keeps_its_failed_waiting_and_finished_records() {
     let (cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
     write(&cluster.producer(), "t", "a b c").await;
-    cluster.admin.alter_share_group_offsets("g", &[(first("t"), 0)].into()).await.unwrap();
-    let client =
-        cluster.broker.client().set("group.id", "g").set("share.acknowledgement.mode", "explicit");
-    let mut consumer = client.build().unwrap().share_consumer(["t"]).unwrap();
-    for it in consumer.poll(Duration::from_secs(60)).await.unwrap() {
-        let with = if it.record.offset.0 == 0 { Acknowledge::Release } else { Acknowledge::Accept };
-        consumer.acknowledge(&it.record, with).unwrap();
-    }
-    consumer.commit().await.unwrap();
-    consumer.close().await.unwrap();
+    cluster.work_queue().await;
     cluster.save(&bucket).await.unwrap();
     let restored = cluster.restore_as(&bucket, Point::Newest, "copy").await.unwrap();
-    assert_eq!(restored.shortfalls[0].cause, "share group g gets 2 finished records again");
+    assert!(restored.shortfalls.is_empty(), "{:?}", restored.shortfalls);
+    cluster.check_queue("copy").await;
 }
 
 #[tokio::test]

@@ -25,6 +25,9 @@ pub struct AlterShareGroupOffsetsRequestTopic {
 pub struct AlterShareGroupOffsetsRequestPartition {
     pub partition_index: i32,
     pub start_offset: i64,
+    /// The finished, waiting and failed records, for a copy of the group.
+    #[tag(10000)]
+    pub kalda_progress: bytes::Bytes,
 }
 
 /// The outcome per partition.

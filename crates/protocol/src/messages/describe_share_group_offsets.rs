@@ -10,6 +10,9 @@ use crate::Message;
 #[message(key = 90, versions = 0..=1, flexible = 0.., response = DescribeShareGroupOffsetsResponse)]
 pub struct DescribeShareGroupOffsetsRequest {
     pub groups: Vec<DescribeShareGroupOffsetsRequestGroup>,
+    /// Asks for [`DescribeShareGroupOffsetsResponsePartition::kalda_progress`].
+    #[tag(10000)]
+    pub kalda_wants_progress: bool,
 }
 
 /// One of [`DescribeShareGroupOffsetsRequest::groups`].
@@ -68,4 +71,7 @@ pub struct DescribeShareGroupOffsetsResponsePartition {
     #[tag(10000)]
     #[default(-1)]
     pub kalda_unread_start: i64,
+    /// The finished, waiting and failed records, for a copy of the group.
+    #[tag(10001)]
+    pub kalda_progress: bytes::Bytes,
 }

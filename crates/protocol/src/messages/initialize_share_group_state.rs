@@ -26,6 +26,9 @@ pub struct PartitionData {
     pub partition: i32,
     pub state_epoch: i32,
     pub start_offset: i64,
+    /// The finished, waiting and failed records, for a copy of the group.
+    #[tag(10000)]
+    pub kalda_progress: bytes::Bytes,
 }
 
 /// The outcome per partition.

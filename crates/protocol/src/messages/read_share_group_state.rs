@@ -53,6 +53,9 @@ pub struct PartitionResult {
     /// The failed records, and those that wait for an attempt.
     #[tag(10000)]
     pub kalda_marks: bytes::Bytes,
+    /// If records wait: all batches, in which those count as finished. `state_batches` may then lack the later ones.
+    #[tag(10001)]
+    pub kalda_batches: Vec<StateBatch>,
 }
 
 /// One of [`PartitionResult::state_batches`].

@@ -2,11 +2,11 @@
 
 use kalda_coordinator::share::ShareKeyOf;
 use kalda_extensions::calls::queue::{Query, Reply, Step};
-use kalda_metadata::KALDA_QUEUES;
 use kalda_protocol::ErrorCode;
 use kalda_security::Operation;
 
 use super::dispatch::RequestContext;
+use crate::coordinators::shares::stores_marks;
 
 /// A change needs the rights of AlterShareGroupOffsets.
 pub(super) async fn serve(cx: &RequestContext, query: Query) -> Result<String, ErrorCode> {
@@ -16,7 +16,7 @@ pub(super) async fn serve(cx: &RequestContext, query: Query) -> Result<String, E
     cx.access().topic(operation, &topic)?;
     let (coordinators, image) = (&cx.broker.coordinators, cx.broker.node.image());
     // Another broker may be the share coordinator, and would store no mark.
-    if !image.brokers.values().all(|broker| broker.has_feature(KALDA_QUEUES)) {
+    if !stores_marks(&image) {
         return Ok(String::new());
     }
     let served = async {

@@ -94,6 +94,7 @@ fn offsets(client: &mut Client, key: ApiKey, version: i16, on: &Groups<'_>) -> V
     let partition = alter::AlterShareGroupOffsetsRequestPartition {
         partition_index: on.partition,
         start_offset: 1,
+        ..Default::default()
     };
     let topic = alter::AlterShareGroupOffsetsRequestTopic {
         topic_name: on.topic.to_owned(),
@@ -113,7 +114,10 @@ fn offsets(client: &mut Client, key: ApiKey, version: i16, on: &Groups<'_>) -> V
                 group_id: group,
                 topics: Some(vec![topic]),
             };
-            let request = describe::DescribeShareGroupOffsetsRequest { groups: vec![asked] };
+            let request = describe::DescribeShareGroupOffsetsRequest {
+                groups: vec![asked],
+                ..Default::default()
+            };
             let found = client.call(version, &request).groups[0].topics[0].partitions[0].clone();
             assert_eq!(found.start_offset, i64::from(on.is_known));
             assert_eq!(found.lag >= 0, on.is_known && version >= 1);
@@ -139,7 +143,12 @@ fn states(
 ) -> Option<Vec<i16>> {
     let group_id = on.group.to_owned();
     let partition = if on.is_known { on.partition } else { -1 };
-    let partitions = vec![initialize::PartitionData { partition, state_epoch: 1, start_offset: 0 }];
+    let partitions = vec![initialize::PartitionData {
+        partition,
+        state_epoch: 1,
+        start_offset: 0,
+        ..Default::default()
+    }];
     let topics = vec![initialize::InitializeStateData { topic_id, partitions }];
     let request =
         initialize::InitializeShareGroupStateRequest { group_id: group_id.clone(), topics };

@@ -7,6 +7,8 @@ use super::{Member, SharePartition, ShareSettings};
 
 /// The most runs in the window. The stored state must fit into one record.
 const RUNS_MAX: usize = 24_000;
+/// The most ranges of parked records. Their marks take about 12 MB.
+const PARKED_MAX: usize = 2_000_000;
 
 /// A batch that the leader read from the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,7 +31,8 @@ pub struct Fetched<'a> {
     pub batches: &'a [FetchedBatch],
     /// Records that may not be delivered yet, in order, each with its time.
     pub delayed: &'a [(Offset, MonotonicMs)],
-    /// If the group orders by key: the records that have one, in order, each with its hash.
+    /// If the group orders by key: the records that have one, in order, each with its hash. Those before
+    /// [`SharePartition::keys_known_end`] may be missing.
     pub keys: &'a [(Offset, u64)],
 }
 
@@ -106,8 +109,11 @@ impl SharePartition {
     }
 
     fn may_extend(&self, settings: &ShareSettings) -> bool {
+        // Without marks, a parked range and the finished records after it are two stored batches.
+        let parked_batches = if settings.stores_marks { 0 } else { 2 * self.parked.ranges() };
         self.runs.unfinished() < settings.unfinished_max
-            && self.runs.len() < RUNS_MAX
+            && self.runs.len() + parked_batches < RUNS_MAX
+            && self.parked.ranges() < PARKED_MAX
             && self.lanes.has_room()
     }
 
@@ -139,7 +145,9 @@ impl SharePartition {
             next = next.max(batch.first);
             if batch.is_hidden {
                 self.hide(next, batch.last);
-                self.order(next, batch.last, &[], settings);
+                if settings.is_ordered {
+                    self.note_keys(next, batch.last, &[]);
+                }
             } else if acquisition.is_over() {
                 break;
             } else {
@@ -149,7 +157,12 @@ impl SharePartition {
                     batch.last.min(self.end.plus(-1))
                 };
                 self.delay(next, last, fetched.delayed, now_ms);
-                self.order(next, last, fetched.keys, settings);
+                if settings.is_ordered {
+                    self.note_keys(next, last, fetched.keys);
+                    let wanted =
+                        if acquisition.wanted.is_strict { acquisition.left } else { i64::MAX };
+                    self.block_waiting(next, last, wanted);
+                }
                 self.acquire_from_batch(next, last, acquisition, settings, until_ms);
                 // The window has no gaps, so a record that is left out ends it.
                 if self.end <= batch.last {
@@ -234,8 +247,11 @@ impl SharePartition {
         let from = delayed.partition_point(|(offset, _)| *offset < first);
         let of_batch = delayed[from..].iter().take_while(|(offset, _)| *offset <= last);
         for (offset, until_ms) in of_batch.filter(|(_, until_ms)| *until_ms > now_ms) {
-            self.add_until(*offset, State::Available, 0);
-            self.pause(*offset, *offset, |_| Some(*until_ms));
+            if self.state_of(*offset) == State::Available {
+                self.add_until(*offset, State::Available, 0);
+                self.pause(*offset, *offset, |_| Some(*until_ms));
+                self.unwritten.push((*offset, *offset));
+            }
         }
     }
 

@@ -40,16 +40,16 @@ pub(super) fn due_after_release(
 
 impl SharePartition {
     /// Completes [`Self::load`] with the stored marks.
-    pub fn resume(&mut self, marks: Marks, clock: Clock) {
+    pub fn resume(&mut self, marks: Marks, settings: &ShareSettings, clock: Clock) {
         self.note_clock(clock);
         for mark in marks.within(Fate::Waiting, 0, i64::MAX) {
-            let (first, last, due_ms) = (
-                Offset(mark.first),
-                Offset(mark.last),
-                MonotonicMs(mark.at_ms - self.wall_offset_ms),
-            );
-            self.reopen(first, last, mark.deliveries);
-            self.pause(first, last, |_| Some(due_ms).filter(|due_ms| *due_ms > clock.now_ms));
+            self.cover(Offset(mark.first), Offset(mark.last));
+            // The clock of an earlier leader may have been ahead. No record waits longer than a whole pause from now.
+            let latest_ms = due_after_release(clock.now_ms, mark.deliveries, settings)
+                .filter(|_| mark.deliveries > 0);
+            let at_ms =
+                (mark.at_ms - self.wall_offset_ms).min(latest_ms.map_or(i64::MAX, |at_ms| at_ms.0));
+            self.park(Mark { at_ms, ..mark });
         }
         self.marks = marks;
     }
@@ -57,46 +57,53 @@ impl SharePartition {
     /// The failed records.
     #[must_use]
     pub fn failed(&self) -> Marks {
-        let mut failed = Marks::default();
-        self.marks.failed().for_each(|mark| failed.set(mark));
+        let mut failed = Marks::from_iter(self.marks.failed());
         failed.forgotten = self.marks.forgotten;
         failed
     }
 
-    /// Gives the failed records among these new attempts. Returns them, and the write that stores that.
+    /// Gives the failed records among these new attempts, unless they are deleted. Returns those that stay failed,
+    /// and the write that stores the change.
     pub fn retry(&mut self, ranges: &[(i64, i64)], log_start: Offset) -> (Marks, WriteId) {
-        let changed = self.failed_in(ranges, log_start);
-        for mark in changed.all() {
-            self.reopen(Offset(mark.first), Offset(mark.last), 0);
-            self.change(Mark { fate: Fate::Waiting, deliveries: 0, at_ms: 0, ..*mark });
+        for mark in self.failed_in(ranges, log_start).all() {
+            let (first, last) = (Offset(mark.first), Offset(mark.last));
+            self.cover(first, last);
+            self.runs.update(first, last, |_, run| {
+                if run.state == State::Done {
+                    (run.state, run.deliveries) = (State::Available, 0);
+                }
+            });
+            self.available_from = self.available_from.min(first);
+            self.lanes.on_reopened(first);
+            self.change(Mark { fate: Fate::Waiting, deliveries: 0, at_ms: 0, ..mark });
         }
-        (changed, self.next_write)
+        (self.failed_in(ranges, Offset::ZERO), self.next_marks_write())
     }
 
-    /// Forgets the failed records among these. Returns them, and the write that stores that.
-    pub fn drop_failed(&mut self, ranges: &[(i64, i64)]) -> (Marks, WriteId) {
-        let changed = self.failed_in(ranges, Offset::ZERO);
-        changed.all().iter().for_each(|mark| self.change(Mark::cleared(mark.first, mark.last)));
-        (changed, self.next_write)
+    /// Forgets the failed records among these. Returns the write that stores that.
+    pub fn drop_failed(&mut self, ranges: &[(i64, i64)]) -> WriteId {
+        for mark in self.failed_in(ranges, Offset::ZERO).all() {
+            self.change(Mark::cleared(mark.first, mark.last));
+        }
+        self.next_marks_write()
     }
 
     /// The same for the number of failed records without a mark.
-    pub fn drop_forgotten(&mut self) -> (Marks, WriteId) {
-        let mut changed = self.failed_in(&[], Offset::ZERO);
-        changed.forgotten = std::mem::take(&mut self.marks.forgotten);
-        (changed, self.next_write)
+    pub fn drop_forgotten(&mut self) -> WriteId {
+        self.marks.forgotten = 0;
+        self.next_marks_write()
     }
 
-    /// A write follows even if there are none, because an earlier attempt may have changed them without one.
-    fn failed_in(&mut self, ranges: &[(i64, i64)], from: Offset) -> Marks {
-        let mut found = Marks::default();
-        for (first, last) in ranges {
-            self.marks
-                .within(Fate::Failed, from.0.max(*first), *last)
-                .for_each(|mark| found.set(mark));
-        }
+    /// A write follows even without a change, because an earlier attempt may have made it without one.
+    fn next_marks_write(&mut self) -> WriteId {
         self.resends_marks = true;
-        found
+        self.next_write
+    }
+
+    fn failed_in(&self, ranges: &[(i64, i64)], from: Offset) -> Marks {
+        let within =
+            |(first, last): &(i64, i64)| self.marks.within(Fate::Failed, from.0.max(*first), *last);
+        ranges.iter().flat_map(within).collect()
     }
 
     fn change(&mut self, mark: Mark) {
@@ -105,20 +112,13 @@ impl SharePartition {
         self.resends_marks = true;
     }
 
-    /// Makes finished records available. The window grows to contain them.
-    fn reopen(&mut self, first: Offset, last: Offset, deliveries: i16) {
+    /// Lets the window grow, also backwards, until it contains these records.
+    fn cover(&mut self, first: Offset, last: Offset) {
         if first < self.start {
             self.runs.push_done_front(first, self.start.plus(-1));
             self.start = first;
         }
         self.add_until(last, State::Available, 0);
-        self.runs.update(first, last, |_, run| match run.state {
-            State::Done => (run.state, run.deliveries) = (State::Available, deliveries),
-            State::Available => run.deliveries = run.deliveries.max(deliveries),
-            _ => {}
-        });
-        self.available_from = self.available_from.min(first);
-        self.lanes.on_reopened(first);
     }
 
     /// A record that was deleted while it waited for an attempt has failed.
@@ -164,7 +164,7 @@ impl SharePartition {
                     State::Settling { to: Settled::Available, .. } => {
                         due_after_release(clock.now_ms, deliveries, settings)
                     }
-                    State::Delayed { until_ms } if deliveries > 0 => Some(until_ms),
+                    State::Delayed { until_ms } => Some(until_ms),
                     _ => None,
                 };
                 if let Some(due_ms) = due_ms {
@@ -178,7 +178,7 @@ impl SharePartition {
                     });
                     continue;
                 }
-                // Only its mark keeps a retried record unfinished. The attempt of a member that has it does not count yet.
+                // Only its mark keeps a marked record unfinished. The attempt of a member that has it does not count yet.
                 let deliveries =
                     deliveries - i16::from(matches!(run.state, State::Acquired { .. }));
                 // A write that has failed may be stored all the same, and call the record finished.
@@ -212,14 +212,17 @@ impl SharePartition {
                 .within(Fate::Failed, first.0, last.0)
                 .for_each(|mark| changes.add_change(mark));
         }
-        of_runs.all().iter().for_each(|mark| changes.add_change(*mark));
+        of_runs.all().for_each(|mark| changes.add_change(mark));
         changes.forgotten = self.marks.forgotten;
-        (resends || !changes.all().is_empty()).then_some(changes)
+        (resends || !changes.is_empty()).then_some(changes)
     }
 
     /// Called when the changes of [`Self::marks_of_runs`] are stored.
     pub(super) fn on_marks_stored(&mut self, changes: &Marks) {
-        changes.all().iter().for_each(|mark| self.marks.set(*mark));
+        changes.all().for_each(|mark| self.marks.set(mark));
+        for mark in changes.within(Fate::Waiting, 0, i64::MAX) {
+            self.park_delayed(Offset(mark.first), Offset(mark.last));
+        }
         for mark in changes.failed() {
             self.runs.update(Offset(mark.first), Offset(mark.last), |_, run| {
                 if run.state == State::Failing {
@@ -228,12 +231,10 @@ impl SharePartition {
             });
         }
         self.fail_deleted();
-        if changes.failed().next().is_some() && self.marks.all().len() > FAILED_MAX {
-            let excess = self.marks.failed().count().saturating_sub(FAILED_MAX);
-            for mark in Vec::from_iter(self.marks.failed().take(excess)) {
-                self.marks.forgotten += mark.count();
-                self.change(Mark::cleared(mark.first, mark.last));
-            }
+        let excess = self.marks.ranges(Fate::Failed).saturating_sub(FAILED_MAX);
+        for mark in Vec::from_iter(self.marks.failed().take(excess)) {
+            self.marks.forgotten += mark.count();
+            self.change(Mark::cleared(mark.first, mark.last));
         }
     }
 }

@@ -14,6 +14,7 @@ mod acquire;
 mod dead_letters;
 mod marks;
 mod order;
+mod parked;
 mod runs;
 #[cfg(test)]
 mod tests;
@@ -30,6 +31,7 @@ pub use write::StateWrite;
 
 use super::{DeliveryState, StateBatch};
 use order::Lanes;
+use parked::Parked;
 use runs::{FetchId, Run, Runs, Settled, State};
 use write::Writing;
 
@@ -59,6 +61,8 @@ pub struct ShareSettings {
     pub pauses: Pauses,
     /// `kalda.share.order.by.key`.
     pub is_ordered: bool,
+    /// Whether each share coordinator stores marks. Without them, its record has room for few waiting ranges.
+    pub stores_marks: bool,
 }
 
 /// The state of one partition for one share group.
@@ -94,6 +98,7 @@ pub struct SharePartition {
     /// As far as it is known.
     log_start: Offset,
     lanes: Lanes,
+    parked: Parked,
 }
 
 impl SharePartition {
@@ -121,6 +126,7 @@ impl SharePartition {
             wall_offset_ms: 0,
             log_start: Offset::ZERO,
             lanes: Lanes::default(),
+            parked: Parked::default(),
         };
         let mut batches = batches.to_vec();
         batches.sort_by_key(|batch| batch.first);
@@ -151,11 +157,16 @@ impl SharePartition {
     /// When to call [`Self::expire`] next.
     #[must_use]
     pub fn next_deadline_ms(&self) -> Option<MonotonicMs> {
-        self.next_deadline_ms
+        self.next_deadline_ms.into_iter().chain(self.parked.deadline_ms()).min()
     }
 
     /// Releases the records whose locks or delays have ended. The end of a lock counts as a delivery.
     pub fn expire(&mut self, settings: &ShareSettings, now_ms: MonotonicMs) {
+        self.expire_runs(settings, now_ms);
+        self.unpark_due(settings, now_ms);
+    }
+
+    fn expire_runs(&mut self, settings: &ShareSettings, now_ms: MonotonicMs) {
         if self.next_deadline_ms.is_none_or(|at_ms| at_ms > now_ms) {
             return;
         }
@@ -231,6 +242,7 @@ impl SharePartition {
         }
         self.log_start = log_start;
         self.runs.remove_before(log_start);
+        self.parked.remove_before(log_start);
         self.start = log_start;
         self.end = self.end.max(log_start);
         self.fail_deleted();
@@ -275,8 +287,9 @@ impl SharePartition {
     fn advance_start(&mut self) {
         while let Some((_, run)) = self.runs.first()
             && run.state == State::Done
+            && self.start < self.parked.start()
         {
-            self.start = run.last.plus(1);
+            self.start = run.last.plus(1).min(self.parked.start());
             self.runs.remove_before(self.start);
         }
         self.available_from = self.available_from.max(self.start);

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_extensions::state::queue::Fate;
-use kalda_model::Offset;
+use kalda_model::{MonotonicMs, Offset};
 
 use super::runs::State;
 use super::{SharePartition, ShareSettings};
@@ -49,33 +49,51 @@ impl SharePartition {
         }
         let mut unknown = self.runs.within(self.lanes.known_end, self.end.plus(-1));
         let first = unknown.find(|(_, run)| run.state != State::Done).map(|(first, _)| first);
+        let parked = self.parked.within(self.lanes.known_end, self.end).next();
+        let first = first.into_iter().chain(parked.map(|mark| Offset(mark.first))).min();
         self.lanes.known_end = first.unwrap_or(self.lanes.known_end.max(self.end));
         first
     }
 
-    /// Notes the keys of a batch, and blocks the records that must wait.
-    pub(super) fn order(
-        &mut self,
-        first: Offset,
-        last: Offset,
-        keys: &[(Offset, u64)],
-        settings: &ShareSettings,
-    ) {
-        if !settings.is_ordered {
-            return;
-        }
+    /// If the group orders by key: the batches that end before this offset need not be searched for keys.
+    #[must_use]
+    pub fn keys_known_end(&self) -> Offset {
+        self.lanes.known_end
+    }
+
+    /// Notes the keys of a batch.
+    pub(super) fn note_keys(&mut self, first: Offset, last: Offset, keys: &[(Offset, u64)]) {
         let from = keys.partition_point(|(offset, _)| *offset < first);
         for &(offset, key) in keys[from..].iter().take_while(|(offset, _)| *offset <= last) {
-            let state = self.state_of(offset);
-            if state != State::Done && self.lanes.key_of.insert(offset, key).is_none() {
+            if self.state_of(offset) != State::Done
+                && self.lanes.key_of.insert(offset, key).is_none()
+            {
                 self.lanes.by_key.insert((key, offset));
-            }
-            if state == State::Available && self.must_wait(offset, key) {
-                self.add_until(offset, State::Available, 0);
-                self.runs.update(offset, offset, |_, run| run.state = State::Blocked);
             }
         }
         self.lanes.known_end = self.lanes.known_end.max(last.plus(1));
+    }
+
+    /// Blocks the available records that must wait, until `wanted` others have passed.
+    pub(super) fn block_waiting(&mut self, first: Offset, last: Offset, mut wanted: i64) {
+        let mut next = first;
+        while wanted > 0
+            && let Some(offset) = self.first_available(next, last)
+        {
+            if self.lanes.key_of.get(&offset).is_some_and(|key| self.must_wait(offset, *key)) {
+                self.add_until(offset, State::Available, 0);
+                self.runs.update(offset, offset, |_, run| run.state = State::Blocked);
+            } else {
+                wanted -= 1;
+            }
+            next = offset.plus(1);
+        }
+    }
+
+    fn first_available(&self, first: Offset, last: Offset) -> Option<Offset> {
+        let known = self.runs.within(first, last).find(|(_, run)| run.state == State::Available);
+        Some(known.map_or(first.max(self.end), |(offset, _)| offset))
+            .filter(|offset| *offset <= last)
     }
 
     /// A record that an operator has retried can be older than the one of its key that a member has.
@@ -108,8 +126,13 @@ impl SharePartition {
         }
     }
 
-    fn state_of(&self, offset: Offset) -> State {
+    pub(super) fn state_of(&self, offset: Offset) -> State {
         let outside = if offset < self.start { State::Done } else { State::Available };
-        self.runs.within(offset, offset).next().map_or(outside, |(_, run)| run.state)
+        match self.runs.within(offset, offset).next().map_or(outside, |(_, run)| run.state) {
+            State::Done if let Some(mark) = self.parked.within(offset, offset).next() => {
+                State::Delayed { until_ms: MonotonicMs(mark.at_ms) }
+            }
+            state => state,
+        }
     }
 }

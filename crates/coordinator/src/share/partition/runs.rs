@@ -25,7 +25,7 @@ pub(super) enum State {
     Archiving,
     /// It has failed, and is done when its mark is stored.
     Failing,
-    /// It is never delivered again, unless it has failed and an operator retries it.
+    /// It is never delivered again, unless it is parked, or it has failed and an operator retries it.
     Done,
 }
 

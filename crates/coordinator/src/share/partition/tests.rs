@@ -18,6 +18,7 @@ pub(super) const RULES: ShareSettings = ShareSettings {
     release_delay_ms: 0,
     pauses: Pauses::NONE,
     is_ordered: false,
+    stores_marks: true,
 };
 
 pub(super) fn clock(now_ms: i64) -> Clock {

@@ -52,14 +52,13 @@ impl SharePartition {
             | State::Acquired { .. }
             | State::Archiving => false,
         };
-        // The stored start stays behind records that an operator has retried.
-        let from = self.written_start.unwrap_or(self.start);
-        let unfinished = self.runs.within(from, self.end.plus(-1)).find(|(_, run)| !is_done(run));
-        let start = unfinished.map_or(self.end, |(first, _)| first);
-        if self.unwritten.is_empty() && !self.resends_marks && self.written_start == Some(start) {
+        let ranges = merged(std::mem::take(&mut self.unwritten));
+        ranges.iter().for_each(|(first, last)| self.unpark_for_write(*first, *last));
+        let unfinished = self.runs.iter().find(|(_, run)| !is_done(run));
+        let start = unfinished.map_or(self.end, |(first, _)| first).min(self.parked.start());
+        if ranges.is_empty() && !self.resends_marks && self.written_start == Some(start) {
             return None;
         }
-        let ranges = merged(std::mem::take(&mut self.unwritten));
         let mut batches: Vec<StateBatch> = Vec::new();
         for (first, last) in &ranges {
             for (first, run) in self.runs.within((*first).max(start), *last) {
@@ -73,6 +72,7 @@ impl SharePartition {
         }
         let after = self.runs.within(start, self.end.plus(-1)).filter(|(_, run)| is_done(run));
         let done: i64 = after.map(|(first, run)| run.last.0 - first.0 + 1).sum();
+        let done = done - self.parked.records();
         let done = if self.is_unread { -1 } else { i32::try_from(done).unwrap_or(i32::MAX) };
         self.next_write = WriteId(id.0.wrapping_add(1));
         self.note_clock(clock);

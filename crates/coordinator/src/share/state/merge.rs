@@ -68,7 +68,7 @@ fn rank(batch: &StateBatch) -> (bool, i16, i8) {
     (batch.state.is_final(), batch.deliveries, batch.state.code())
 }
 
-fn add(pieces: &mut Vec<StateBatch>, next: StateBatch) {
+pub(super) fn add(pieces: &mut Vec<StateBatch>, next: StateBatch) {
     if next.first > next.last {
         return;
     }

@@ -5,6 +5,7 @@
 //! everything before [`ShareStateShard::needed_from`]. To move that offset on, the coordinator writes
 //! new snapshots of share partitions that are rarely used.
 
+mod deliveries;
 pub(super) mod merge;
 mod records;
 mod requests;
@@ -13,17 +14,17 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use kalda_extensions::state::queue::Marks;
+use kalda_extensions::state::queue::Fate;
 use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId, TopicId};
 use kalda_protocol::ErrorCode;
 
-use super::StateBatch;
 use crate::contract::{Coordinator, coordinator_error};
 use crate::decision::{Context, CoordinatorRecord, Decision};
 use crate::records::ReplayError;
 use crate::request::Reply;
 use records::Stored;
 
+pub use deliveries::Deliveries;
 pub use requests::{
     DeleteShareState, InitializeShareState, ReadShareState, ReadShareSummary, StoredShareState,
     WriteShareState,
@@ -31,6 +32,8 @@ pub use requests::{
 
 /// The maximum number of snapshots in one batch.
 const SNAPSHOTS_MAX: usize = 500;
+/// No further snapshot joins a batch of this size.
+const SNAPSHOTS_BYTES: usize = 16 << 20;
 
 /// A partition as one share group reads it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -76,12 +79,9 @@ pub(super) struct ShareState {
     state_epoch: i32,
     /// The leader epoch of the partition's leader that read the state last.
     leader_epoch: i32,
-    /// All records before it are done; `None` until the leader has chosen the first one.
-    start: Option<Offset>,
-    /// The number of records from `start` on that are done; -1 if unknown.
+    deliveries: Deliveries,
+    /// The number of records from the start on that are done; -1 if unknown.
     done: i32,
-    batches: Vec<StateBatch>,
-    marks: Marks,
     created_ms: i64,
 }
 
@@ -90,6 +90,8 @@ struct Entry {
     state: ShareState,
     /// The number of updates since the snapshot.
     updates: u32,
+    /// The number of batches in them.
+    batches: usize,
     /// The offset of the snapshot.
     snapshot_at: Offset,
 }
@@ -110,19 +112,16 @@ impl ShareStateShard {
     /// The state of a share partition, without its batches and marks.
     #[must_use]
     pub fn summary(&self, key: &ShareKeyOf) -> Option<StoredShareState> {
-        let ShareState { state_epoch, leader_epoch, start, done, ref marks, .. } =
+        let ShareState { state_epoch, leader_epoch, done, ref deliveries, .. } =
             self.entries.get(key)?.state;
-        let failed =
-            marks.failed().map(|mark| mark.count()).fold(marks.forgotten, i64::saturating_add);
-        let first_failed = marks.failed().next().map_or(0, |mark| mark.first);
+        let Deliveries { start, ref marks, .. } = *deliveries;
         Some(StoredShareState {
             state_epoch,
             leader_epoch,
-            start,
+            deliveries: Deliveries { start, ..Deliveries::default() },
             done,
-            failed,
-            first_failed,
-            ..StoredShareState::default()
+            failed: marks.records(Fate::Failed).saturating_add(marks.forgotten),
+            first_failed: marks.failed().next().map_or(0, |mark| mark.first),
         })
     }
 
@@ -157,7 +156,8 @@ impl Coordinator for ShareStateShard {
     fn replay(&mut self, offset: Offset, record: &CoordinatorRecord) -> Result<(), ReplayError> {
         match records::decode(record)? {
             Some((key, Stored::Snapshot(state))) => {
-                self.entries.insert(key, Entry { state, updates: 0, snapshot_at: offset });
+                self.entries
+                    .insert(key, Entry { state, updates: 0, batches: 0, snapshot_at: offset });
             }
             Some((key, Stored::Update(update))) => {
                 let entry = self.entries.get_mut(&key);
@@ -167,6 +167,7 @@ impl Coordinator for ShareStateShard {
                 {
                     entry.state.apply(&update);
                     entry.updates += 1;
+                    entry.batches += update.batches.len();
                 }
             }
             Some((key, Stored::Deleted)) => {
@@ -213,9 +214,15 @@ impl Coordinator for ShareStateShard {
         let end = self.last_replayed.map_or(Offset::ZERO, |last| last.plus(1));
         let is_hot = |entry: &&Entry| entry.snapshot_at >= before;
         let old = self.entries.iter().filter(|(_, entry)| !is_hot(entry));
+        let mut bytes = 0;
         let records: Vec<_> = old
             .take(SNAPSHOTS_MAX)
             .map(|(key, entry)| records::snapshot(key, &entry.state.next_snapshot(), cx.wall_ms))
+            .take_while(|record| {
+                let has_room = bytes < SNAPSHOTS_BYTES;
+                bytes += record.value.as_ref().map_or(0, bytes::Bytes::len);
+                has_room
+            })
             .collect();
         // New snapshots alone are no reason to write the others again.
         self.checked_end = if end > before { end.plus(records.len() as i64) } else { before };
@@ -243,18 +250,10 @@ impl Coordinator for ShareStateShard {
 impl ShareState {
     fn apply(&mut self, update: &records::Update) {
         self.leader_epoch = self.leader_epoch.max(update.leader_epoch);
-        if let Some(start) = update.start {
-            self.start = Some(self.start.map_or(start, |before| before.max(start)));
-        }
         if update.done >= 0 {
             self.done = update.done;
         }
-        let start = self.start.unwrap_or(Offset::ZERO);
-        merge::merge(&mut self.batches, &update.batches, start);
-        if let Some(changes) = &update.marks {
-            changes.all().iter().for_each(|mark| self.marks.set(*mark));
-            self.marks.forgotten = changes.forgotten;
-        }
+        self.deliveries.apply(update.start, &update.batches, update.marks.as_ref());
     }
 
     fn next_snapshot(&self) -> Self {

@@ -7,10 +7,10 @@ use kalda_protocol::stored::share::{
     ShareKey, ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue,
 };
 
-use super::{ShareKeyOf, ShareState};
+use super::{Deliveries, ShareKeyOf, ShareState};
 use crate::decision::CoordinatorRecord;
 use crate::records::{ReplayError, decode_value, encode_value, record};
-use crate::share::{InvalidStateBatch, StateBatch, encode_marks};
+use crate::share::{InvalidStateBatch, StateBatch, encode_marks, exact_batches};
 
 /// The version of all values.
 const VERSION: i16 = 0;
@@ -47,10 +47,15 @@ pub(super) fn decode(
                     snapshot_epoch: value.snapshot_epoch,
                     state_epoch: value.state_epoch,
                     leader_epoch: value.leader_epoch,
-                    start: offset(value.start_offset),
+                    deliveries: Deliveries {
+                        start: offset(value.start_offset),
+                        batches: batches(
+                            &key.group_id,
+                            exact_batches(value.state_batches, value.kalda_batches),
+                        )?,
+                        marks: Marks::decode(&value.kalda_marks).unwrap_or_default(),
+                    },
                     done: value.delivery_complete_count,
-                    batches: batches(&key.group_id, value.state_batches)?,
-                    marks: Marks::decode(&value.kalda_marks).unwrap_or_default(),
                     created_ms: value.create_timestamp,
                 }),
             };
@@ -76,16 +81,19 @@ pub(super) fn decode(
 }
 
 pub(super) fn snapshot(key: &ShareKeyOf, state: &ShareState, now_ms: WallMs) -> CoordinatorRecord {
+    let Deliveries { start, marks, .. } = &state.deliveries;
+    let (state_batches, kalda_batches) = state.deliveries.batches_of_message();
     let value = ShareSnapshotValue {
         snapshot_epoch: state.snapshot_epoch,
         state_epoch: state.state_epoch,
         leader_epoch: state.leader_epoch,
-        start_offset: state.start.map_or(-1, |start| start.0),
+        start_offset: start.map_or(-1, |start| start.0),
         delivery_complete_count: state.done,
         create_timestamp: state.created_ms,
         write_timestamp: now_ms.0,
-        state_batches: state.batches.iter().map(|batch| (*batch).into()).collect(),
-        kalda_marks: encode_marks(Some(&state.marks).filter(|marks| **marks != Marks::default())),
+        state_batches,
+        kalda_batches,
+        kalda_marks: encode_marks(Some(marks).filter(|marks| **marks != Marks::default())),
     };
     record(&snapshot_key(key), Some(encode_value(&value, VERSION)))
 }

@@ -1,17 +1,20 @@
 //! Decides the requests about the state of one share partition.
 
-use kalda_extensions::state::queue::{Fate, Marks};
+use kalda_extensions::state::queue::{Fate, Marks, Progress};
 use kalda_model::Offset;
 use kalda_protocol::ErrorCode;
 
+use super::deliveries::BATCHES_MAX;
 use super::records::{self, Update};
-use super::{Entry, ShareKeyOf, ShareState, ShareStateShard};
+use super::{Deliveries, Entry, ShareKeyOf, ShareState, ShareStateShard};
 use crate::decision::{CoordinatorRecord, Decision};
 use crate::request::{Asked, ReplyTo, ShardRequest};
 use crate::share::StateBatch;
 
 /// An epoch of which the sender knows nothing matches all.
 const UNKNOWN: i32 = -1;
+/// A snapshot follows at most one update for so many marks, or a large one would cost more than the updates.
+const MARKS_PER_UPDATE: usize = 100;
 
 /// Creates the state of a share partition, or replaces it by one without deliveries.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -22,6 +25,8 @@ pub struct InitializeShareState {
     pub state_epoch: i32,
     /// The first record for the group; `None` if the leader chooses it.
     pub start: Option<Offset>,
+    /// What a group that is copied has done from there on.
+    pub progress: Option<Progress>,
 }
 
 /// Reads the state for the leader of the partition. Fences earlier leaders.
@@ -73,14 +78,10 @@ pub struct StoredShareState {
     pub state_epoch: i32,
     /// The last leader epoch.
     pub leader_epoch: i32,
-    /// All records before it are done; `None` until the leader has chosen the first one.
-    pub start: Option<Offset>,
-    /// The number of records from there on that are done; -1 if unknown.
+    /// A summary has only their start.
+    pub deliveries: Deliveries,
+    /// The number of records from the start on that are done; -1 if unknown.
     pub done: i32,
-    /// The states from there on. Empty in a summary.
-    pub batches: Vec<StateBatch>,
-    /// Empty in a summary.
-    pub marks: Marks,
     /// The number of failed records. Only a summary needs it.
     pub failed: i64,
     /// The offset of the first of them.
@@ -97,20 +98,25 @@ impl ShardRequest<ShareStateShard> for InitializeShareState {
         if known.is_some_and(|state| self.state_epoch < state.state_epoch) {
             return shard.respond(asked.to, Err(ErrorCode::FencedStateEpoch));
         }
-        // The group gets the records from its new start on anyway.
-        let mut marks = Marks::default();
-        if let Some((known, start)) = known.zip(self.start) {
-            known.marks.within(Fate::Failed, 0, start.0 - 1).for_each(|mark| marks.set(mark));
-            marks.forgotten = known.marks.forgotten;
-        }
+        let (deliveries, done) = match (self.start, self.progress) {
+            (None, _) => (Deliveries::default(), -1),
+            (Some(start), Some(progress)) => Deliveries::of_copy(start, progress),
+            (Some(start), None) => {
+                // The group gets the records from its new start on anyway.
+                let mut marks = Marks::default();
+                if let Some(known) = known.map(|state| &state.deliveries.marks) {
+                    marks = known.within(Fate::Failed, 0, start.0 - 1).collect();
+                    marks.forgotten = known.forgotten;
+                }
+                (Deliveries { start: Some(start), batches: Vec::new(), marks }, 0)
+            }
+        };
         let state = ShareState {
             snapshot_epoch: known.map_or(0, |state| state.snapshot_epoch.saturating_add(1)),
             state_epoch: self.state_epoch,
             leader_epoch: known.map_or(UNKNOWN, |state| state.leader_epoch),
-            start: self.start,
-            done: if self.start.is_some() { 0 } else { -1 },
-            batches: Vec::new(),
-            marks,
+            deliveries,
+            done: i32::try_from(done).unwrap_or(i32::MAX),
             created_ms: asked.cx.wall_ms.0,
         };
         let record = records::snapshot(&self.key, &state, asked.cx.wall_ms);
@@ -134,8 +140,7 @@ impl ShardRequest<ShareStateShard> for ReadShareState {
         }
         let response = StoredShareState {
             leader_epoch: state.leader_epoch.max(self.leader_epoch),
-            batches: state.batches.clone(),
-            marks: state.marks.clone(),
+            deliveries: state.deliveries.clone(),
             ..shard.summary(&self.key).unwrap_or_default()
         };
         if self.leader_epoch <= state.leader_epoch {
@@ -167,7 +172,7 @@ impl ShardRequest<ShareStateShard> for WriteShareState {
     type Response = Outcome<()>;
 
     fn decide(self, shard: &mut ShareStateShard, asked: Asked<'_, Outcome<()>>) -> Decision {
-        let Some(Entry { state, updates, .. }) = shard.entries.get(&self.key) else {
+        let Some(Entry { state, updates, batches, .. }) = shard.entries.get(&self.key) else {
             return shard.respond(asked.to, Err(ErrorCode::InvalidRequest));
         };
         if self.leader_epoch != UNKNOWN && self.leader_epoch < state.leader_epoch {
@@ -184,7 +189,15 @@ impl ShardRequest<ShareStateShard> for WriteShareState {
             batches: self.batches,
             marks: self.marks,
         };
-        let record = if *updates >= shard.settings.updates_max {
+        let updates_min = state.deliveries.marks.ranges(Fate::Waiting) / MARKS_PER_UPDATE;
+        let needs_snapshot = *updates >= shard.settings.updates_max
+            && *updates as usize >= updates_min
+            || *batches + update.batches.len() > BATCHES_MAX
+            || update
+                .marks
+                .as_ref()
+                .is_some_and(|changes| state.deliveries.are_reopened_by(changes));
+        let record = if needs_snapshot {
             let mut next = state.next_snapshot();
             next.apply(&update);
             records::snapshot(&self.key, &next, asked.cx.wall_ms)

@@ -1,12 +1,14 @@
 //! Tests of the share coordinator. After each event, a coordinator that loads the log must equal the
 //! live one.
 
+use kalda_extensions::state::queue::{Mark, Marks};
 use kalda_metadata::Image;
 use kalda_model::{MonotonicMs, Offset, Uuid, WallMs};
 use kalda_protocol::ErrorCode;
+use kalda_protocol::stored::share::ShareSnapshotValue;
 
 use super::*;
-use crate::share::DeliveryState;
+use crate::share::{DeliveryState, StateBatch};
 use crate::{Asked, Caller, ReplyTo, ShardRequest, Token};
 
 struct Harness {
@@ -61,7 +63,12 @@ impl Harness {
     }
 
     fn initialize(&mut self, partition: i32, state_epoch: i32) -> Result<(), ErrorCode> {
-        self.ask(InitializeShareState { key: key(partition), state_epoch, start: None })
+        self.ask(InitializeShareState {
+            key: key(partition),
+            state_epoch,
+            start: None,
+            progress: None,
+        })
     }
 
     fn write(&mut self, partition: i32, epochs: (i32, i32), start: i64) -> Result<(), ErrorCode> {
@@ -99,7 +106,7 @@ fn old_leaders_and_old_states_are_fenced() {
     harness.initialize(0, 4).unwrap();
     assert_eq!(harness.initialize(0, 3), Err(ErrorCode::FencedStateEpoch));
     let read = harness.ask(ReadShareState { key: key(0), leader_epoch: 8 }).unwrap();
-    assert_eq!((read.state_epoch, read.start), (4, None));
+    assert_eq!((read.state_epoch, read.deliveries.start), (4, None));
     assert_eq!(harness.write(0, (4, 7), 0), Err(ErrorCode::FencedLeaderEpoch));
     assert_eq!(
         harness.ask(ReadShareState { key: key(0), leader_epoch: 7 }),
@@ -107,12 +114,20 @@ fn old_leaders_and_old_states_are_fenced() {
     );
     harness.write(0, (4, 8), 10).unwrap();
     // A reset starts a new state epoch (KAFKA-20910), and the lag is known again (KAFKA-20034).
-    let reset = InitializeShareState { key: key(0), state_epoch: 5, start: Some(Offset(2)) };
+    let reset = InitializeShareState {
+        key: key(0),
+        state_epoch: 5,
+        start: Some(Offset(2)),
+        progress: None,
+    };
     harness.ask(reset).unwrap();
     assert_eq!(harness.write(0, (4, 8), 12), Err(ErrorCode::FencedStateEpoch));
     let summary = harness.ask(ReadShareSummary { key: key(0) }).unwrap().unwrap();
     // The summary has the leader epoch (KAFKA-19218).
-    assert_eq!((summary.start, summary.done, summary.leader_epoch), (Some(Offset(2)), 0, 8));
+    assert_eq!(
+        (summary.deliveries.start, summary.done, summary.leader_epoch),
+        (Some(Offset(2)), 0, 8)
+    );
 }
 
 #[test]
@@ -136,7 +151,7 @@ fn snapshots_keep_the_log_short() {
     harness.event(ShareStateShard::on_timer);
     assert_eq!(harness.log.len(), len, "an idle coordinator writes nothing");
     let read = harness.ask(ReadShareState { key: key(0), leader_epoch: 1 }).unwrap();
-    assert_eq!((read.start, read.batches.len()), (Some(Offset(990)), 1));
+    assert_eq!((read.deliveries.start, read.deliveries.batches.len()), (Some(Offset(990)), 1));
 }
 
 #[test]
@@ -148,4 +163,34 @@ fn deleted_states_and_topics_leave_nothing() {
     harness.event(|shard, _| shard.on_topics_deleted(&[key(1).topic_id]));
     assert!(harness.shard.entries.is_empty());
     assert_eq!(harness.shard.needed_from(), Offset(4));
+}
+
+#[test]
+fn a_retry_is_a_snapshot_from_which_apache_kafka_delivers_the_record() {
+    let mut harness = Harness::new();
+    harness.initialize(0, 1).unwrap();
+    harness.write(0, (1, 1), 10).unwrap();
+    let retried = Mark { fate: Fate::Waiting, ..Mark::cleared(4, 5) };
+    let marks = Some(Marks::from_iter([retried]));
+    let (start, batches) = (Some(Offset(4)), Vec::new());
+    let retry = WriteShareState {
+        key: key(0),
+        state_epoch: 1,
+        leader_epoch: 1,
+        start,
+        done: 6,
+        batches,
+        marks,
+    };
+    harness.ask(retry).unwrap();
+    let value = harness.log.last().unwrap().value.as_ref();
+    let snapshot: ShareSnapshotValue = crate::records::decode_value("g", value).unwrap().unwrap();
+    let batches = snapshot
+        .state_batches
+        .iter()
+        .map(|batch| (batch.first_offset, batch.last_offset, batch.delivery_state));
+    assert_eq!(
+        (snapshot.start_offset, Vec::from_iter(batches)),
+        (4, vec![(4, 5, 0), (6, 9, 4), (12, 13, 2)])
+    );
 }

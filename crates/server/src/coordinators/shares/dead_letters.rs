@@ -14,7 +14,7 @@ use kalda_coordinator::share::partition::DeadLetters;
 use kalda_filter::Filter;
 use kalda_metadata::config::broker_key;
 use kalda_metadata::{ConfigResource, Image, TopicImage};
-use kalda_model::{BrokerId, Offset};
+use kalda_model::{BrokerId, Offset, validate_topic_name};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
@@ -25,7 +25,7 @@ use kalda_registry::{Age, TopicSchemas};
 use kalda_schemas::{Catalog, NoCatalog};
 
 use super::partition::LivePartition;
-use super::rules::{GroupRules, dead_letter_topic};
+use super::rules::{DEAD_LETTER_TOPIC, DEAD_LETTERS, GroupRules, dead_letter_topic};
 use crate::coordinators::Coordinators;
 use crate::node::Node;
 use crate::node::pauses::Pauses;
@@ -40,6 +40,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Allows share groups to use a topic for dead letters.
 const ENABLE: &str = "errors.deadletterqueue.group.enable";
+/// The broker setting for the beginning of their names.
+const PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
 
 /// Writes dead letters until there are none.
 pub(super) async fn write_dead_letters(
@@ -125,19 +127,41 @@ async fn write(
 
 /// What the name of each dead letter topic must begin with.
 pub(crate) fn dead_letter_prefix(node: &Node, image: &Image) -> String {
-    let value = broker_key("errors.deadletterqueue.topic.name.prefix")
-        .and_then(|key| node.config_sources(image).broker(key).value);
+    let value = broker_key(PREFIX).and_then(|key| node.config_sources(image).broker(key).value);
     value.unwrap_or_default().trim().to_owned()
 }
 
-/// Whether share groups may use the topic.
+/// Refuses a group's settings if they name a topic that could take no dead letter. Only brokers know their prefix.
+pub(crate) fn check_settings<'a>(
+    node: &Node,
+    mut settings: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+) -> Result<(), String> {
+    let name = settings.find_map(|(setting, value)| value.filter(|_| setting == DEAD_LETTER_TOPIC));
+    let Some(name) = name.map(str::trim).filter(|name| !name.is_empty()) else { return Ok(()) };
+    let image = node.image();
+    check(node, &image, name).map_err(|why| format!("{DEAD_LETTER_TOPIC}: {why}."))?;
+    if image.feature("share.version") < DEAD_LETTERS {
+        return Err(format!(
+            "{DEAD_LETTER_TOPIC} needs `kalda feature upgrade share.version={DEAD_LETTERS}`."
+        ));
+    }
+    Ok(())
+}
+
+/// Whether share groups may use the topic, or a new one with this name.
 fn check(node: &Node, image: &Image, name: &str) -> Result<(), String> {
+    validate_topic_name(name).map_err(|why| why.to_string().trim_end_matches('.').to_owned())?;
     let prefix = dead_letter_prefix(node, image);
-    if name.starts_with("__") || !name.starts_with(&prefix) {
-        return Err(format!("the name of the topic {name} must start with `{prefix}`"));
+    if name.starts_with("__") {
+        return Err(format!("the name of the topic {name} must not start with `__`"));
+    } else if !name.starts_with(&prefix) {
+        return Err(format!(
+            "the name of the topic {name} must start with `{prefix}`, the brokers' {PREFIX}"
+        ));
     }
     let enabled = image.configs.value(&ConfigResource::topic(name), ENABLE);
-    if enabled.is_none_or(|value| !value.trim().eq_ignore_ascii_case("true")) {
+    let is_enabled = enabled.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    if !is_enabled && image.topics.by_name(name).is_some() {
         return Err(format!("the topic {name} needs {ENABLE}=true"));
     }
     Ok(())

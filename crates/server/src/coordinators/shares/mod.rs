@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use kalda_coordinator::TransactionEnding;
 use kalda_coordinator::share::ShareStateShard;
+use kalda_metadata::{Image, KALDA_QUEUES};
 use kalda_model::{LeaderEpoch, TopicId};
 
 use tokio::sync::Notify;
@@ -72,6 +73,11 @@ impl ShareCoordinator {
 /// Whether share groups are enabled. Otherwise Kafka returns UNSUPPORTED_VERSION.
 pub(crate) fn serves_share_groups(node: &Node) -> bool {
     node.image().feature("share.version") > 0
+}
+
+/// Whether each broker would store marks if it were a share coordinator.
+pub(crate) fn stores_marks(image: &Image) -> bool {
+    image.brokers.values().all(|broker| broker.has_feature(KALDA_QUEUES))
 }
 
 /// All that this broker knows of the members of share groups.

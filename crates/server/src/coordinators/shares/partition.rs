@@ -14,7 +14,7 @@ use kalda_coordinator::share::partition::{
     Acknowledged, Acknowledgement, Acquired, Acquisition, Clock, DeadLetters,
     Fetched as ReadRecords, FetchedBatch, Member, SharePartition, StateWrite, WriteId,
 };
-use kalda_coordinator::share::{ReadShareState, ShareKeyOf, WriteShareState};
+use kalda_coordinator::share::{Deliveries, ReadShareState, ShareKeyOf, WriteShareState};
 use kalda_metadata::Image;
 use kalda_metadata::config::ShareStart;
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset};
@@ -24,6 +24,7 @@ use kalda_partitions::hosted::{
     Wanted, Who,
 };
 use kalda_protocol::ErrorCode;
+use kalda_records::RecordPlaces;
 use kalda_registry::Registry;
 use kalda_storage::Uncached;
 use parking_lot::Mutex;
@@ -58,6 +59,8 @@ struct State {
     state_epoch: i32,
     /// How large the records of the last read were.
     sizes: Sizes,
+    /// The places in the batch of which members get a few records at a time.
+    places: Option<RecordPlaces>,
     /// Whether a task writes the state.
     is_writing: bool,
     /// Whether a task writes dead letters.
@@ -136,16 +139,19 @@ impl LivePartition {
                 ReadShareState { key: self.key.clone(), leader_epoch: self.leader_epoch.0 };
             let stored =
                 persister::ask(coordinators, request).await.map_err(|error| self.refused(error))?;
-            let start = match stored.start {
+            let start = match stored.deliveries.start {
                 Some(start) => start,
                 None => self.first_offset(coordinators).await?,
             };
-            let mut partition = SharePartition::load(stored.start, start, &stored.batches);
-            partition.resume(stored.marks, clock(coordinators));
+            let Deliveries { start: stored_start, batches, marks } = stored.deliveries;
+            let mut partition = SharePartition::load(stored_start, start, &batches);
+            let rules = GroupRules::of(coordinators, &coordinators.node.image(), &self.key.group);
+            partition.resume(marks, &rules.partition, clock(coordinators));
             Ok(Mutex::new(State {
                 partition,
                 state_epoch: stored.state_epoch,
                 sizes: Sizes::default(),
+                places: None,
                 is_writing: false,
                 writes_dead_letters: false,
                 is_retired: false,
@@ -221,13 +227,14 @@ impl LivePartition {
         let mut records: Vec<Records> = Vec::new();
         let mut left_bytes = max_bytes;
         let (mut seen, mut missed) = (None, None);
-        let mut last_from = None;
+        let (mut last_from, mut sent_last) = (None, None);
         while !acquisition.is_over() && left_bytes > 0 {
             let Some(from) = state.partition.next_offset(&rules.partition) else {
                 state.is_full = true;
                 break;
             };
-            if last_from.replace(from) == Some(from) {
+            // A client would skip a second excerpt of one batch.
+            if last_from.replace(from) == Some(from) || Some(from) <= sent_last {
                 break;
             }
             let limits = ReadLimits {
@@ -267,7 +274,14 @@ impl LivePartition {
             let looked = match read.uncached.clone() {
                 Some(uncached) => Err(uncached),
                 None => pages
-                    .allow(|| look_into(&read, rules, clock(coordinators)))
+                    .allow(|| {
+                        look_into(
+                            &read,
+                            rules,
+                            state.partition.keys_known_end(),
+                            clock(coordinators),
+                        )
+                    })
                     .map_err(|uncached| read.records().rest_from(uncached)),
             };
             let (batches, Waits { delayed, keys }) = match looked {
@@ -290,9 +304,14 @@ impl LivePartition {
             let mut new = acquisition.ranges().iter().filter(is_new);
             if let (Some(first), Some(last)) = (new.next(), acquisition.ranges().last()) {
                 let first = before.map_or(first.first, |before| first.first.max(before.plus(1)));
-                let acquired = read.records().slice(batches.range(first, last.last));
-                left_bytes = left_bytes.saturating_sub(acquired.len());
-                records.push(acquired);
+                sent_last =
+                    batches.batches.iter().map(|batch| batch.last).find(|end| *end >= last.last);
+                for part in
+                    batches.parts(read.records(), (first, last.last), &mut state.places, pages)
+                {
+                    left_bytes = left_bytes.saturating_sub(part.len());
+                    records.push(part);
+                }
             }
         }
         self.write_changes(coordinators, &mut state);

@@ -9,10 +9,11 @@ use std::time::Duration;
 use kalda_coordinator::Caller;
 use kalda_coordinator::ShardRequest;
 use kalda_coordinator::share::{
-    DeleteShareState, InitializeShareState, ReadShareState, ReadShareSummary, ShareKeyOf,
-    ShareStateShard, StateBatch, StoredShareState, WriteShareState, encode_marks,
+    DeleteShareState, Deliveries, InitializeShareState, ReadShareState, ReadShareSummary,
+    ShareKeyOf, ShareStateShard, StateBatch, StoredShareState, WriteShareState, encode_marks,
+    exact_batches,
 };
-use kalda_extensions::state::queue::Marks;
+use kalda_extensions::state::queue::{Marks, Progress};
 use kalda_model::{BrokerId, Offset};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::{
@@ -131,6 +132,7 @@ impl StateRequest for InitializeShareState {
             partition: self.key.partition,
             state_epoch: self.state_epoch,
             start_offset: wire(self.start),
+            kalda_progress: self.progress.as_ref().map(Progress::encode).unwrap_or_default().into(),
         };
         let topic = initialize::InitializeStateData {
             topic_id: self.key.topic_id,
@@ -168,15 +170,19 @@ impl StateRequest for ReadShareState {
         let response = remote::ask(&coordinators.cluster, to, &request).await?;
         let state = only(only(response.results)?.partitions)?;
         check(state.error_code)?;
-        let batches: Result<Vec<_>, _> =
-            state.state_batches.into_iter().map(StateBatch::try_from).collect();
+        let batches: Result<Vec<_>, _> = exact_batches(state.state_batches, state.kalda_batches)
+            .into_iter()
+            .map(StateBatch::try_from)
+            .collect();
         Ok(StoredShareState {
             state_epoch: state.state_epoch,
             leader_epoch: self.leader_epoch,
-            start: from_wire(state.start_offset),
+            deliveries: Deliveries {
+                start: from_wire(state.start_offset),
+                batches: batches.map_err(|_| ErrorCode::UnknownServerError)?,
+                marks: Marks::decode(&state.kalda_marks).unwrap_or_default(),
+            },
             done: -1,
-            batches: batches.map_err(|_| ErrorCode::UnknownServerError)?,
-            marks: Marks::decode(&state.kalda_marks).unwrap_or_default(),
             ..StoredShareState::default()
         })
     }
@@ -209,11 +215,13 @@ impl StateRequest for ReadShareSummary {
         Ok(Some(StoredShareState {
             state_epoch: state.state_epoch,
             leader_epoch: state.leader_epoch,
-            start: from_wire(state.start_offset),
+            deliveries: Deliveries {
+                start: from_wire(state.start_offset),
+                ..Deliveries::default()
+            },
             done: state.delivery_complete_count,
             failed: state.kalda_failed,
             first_failed: state.kalda_first_failed,
-            ..StoredShareState::default()
         }))
     }
 }

@@ -7,14 +7,17 @@ use std::ops::Range;
 use kalda_coordinator::share::partition::{Clock, FetchedBatch};
 use kalda_model::{Offset, ProducerId};
 use kalda_partitions::hosted::{FetchedRecords, Records};
-use kalda_records::{BatchView, ControlType};
+use kalda_records::{BATCH_OVERHEAD, BatchView, ControlType, RecordPlaces};
 use kalda_storage::Placed;
 
 use super::GroupRules;
 use super::waits::Waits;
+use crate::node::uncached::Pages;
 
 /// The most that is read at once.
 const READ_BYTES_MAX: usize = 1024 * 1024;
+/// A smaller batch is cheaper to send than to cut.
+const CUT_BYTES_MIN: usize = 4 * 1024;
 
 /// Batches with their places in the records.
 #[derive(Debug, Default)]
@@ -79,28 +82,70 @@ impl Batches {
         Sizes { record: bytes.div_ceil(records), batch: bytes.div_ceil(self.batches.len()) }
     }
 
-    /// The place of the batches from the one with `first` to the one with `last`.
-    pub(crate) fn range(&self, first: Offset, last: Offset) -> Range<usize> {
+    /// The parts of `read` with the records from `first` to `last`. Of a large batch at either end, a member gets
+    /// only its own records if they are the smaller half. `places` is kept for the next member.
+    pub(crate) fn parts(
+        &self,
+        read: &Records,
+        (first, last): (Offset, Offset),
+        places: &mut Option<RecordPlaces>,
+        pages: Pages,
+    ) -> Vec<Records> {
         let from = self.batches.partition_point(|batch| batch.last < first);
         let to = self.batches.partition_point(|batch| batch.first <= last);
-        match self.places.get(from..to) {
-            Some([only]) => only.clone(),
-            Some([begin, .., end]) => begin.start..end.end,
-            _ => 0..0,
+        let (mut parts, mut whole) = (Vec::new(), None::<Range<usize>>);
+        for (batch, place) in self.batches.iter().zip(&self.places).take(to).skip(from) {
+            let own = (first.max(batch.first), last.min(batch.last));
+            let is_few = 2 * (own.1.0 - own.0.0 + 1) <= batch.last.0 - batch.first.0 + 1;
+            let cut = || pages.allow(|| excerpt(&read.slice(place.clone()), own, places)).ok()?;
+            match (is_few && !batch.is_hidden && place.len() >= CUT_BYTES_MIN).then(cut).flatten() {
+                Some(excerpt) => parts.extend(
+                    whole.take().map(|range| read.slice(range)).into_iter().chain([excerpt]),
+                ),
+                None => whole.get_or_insert(place.clone()).end = place.end,
+            }
+            if own.1 == batch.last {
+                *places = None;
+            }
         }
+        parts.extend(whole.map(|range| read.slice(range)));
+        parts
     }
+}
+
+/// `None` if the member must get the whole batch.
+fn excerpt(
+    batch: &Records,
+    own: (Offset, Offset),
+    places: &mut Option<RecordPlaces>,
+) -> Option<Records> {
+    let header = batch.slice(0..BATCH_OVERHEAD).read().ok()?;
+    if !places.as_ref().is_some_and(|known| known.is_of(&header)) {
+        if !RecordPlaces::can_cut(&header) {
+            return None;
+        }
+        *places = RecordPlaces::of(&BatchView::new(&batch.read().ok()?).ok()?);
+    }
+    places.as_ref()?.excerpt(own, |range| batch.slice(range).read()).ok().map(Records::Bytes)
 }
 
 /// The batches that were read, and what their records may have to wait for.
 pub(super) fn look_into(
     read: &FetchedRecords,
     rules: &GroupRules,
+    keys_known_end: Offset,
     clock: Clock,
 ) -> io::Result<(Batches, Waits)> {
     let batches = Batches::of(read)?;
-    let waits = match rules.has_delayed_records || rules.partition.is_ordered {
-        true => Waits::of(&read.records().read()?, rules.has_delayed_records, clock),
-        false => Waits::default(),
+    let has_waits = |batch: &FetchedBatch| {
+        rules.has_delayed_records || rules.partition.is_ordered && batch.last >= keys_known_end
+    };
+    let waits = match batches.batches.iter().position(has_waits).zip(batches.places.last()) {
+        Some((index, last)) => {
+            let bytes = read.records().slice(batches.places[index].start..last.end).read()?;
+            Waits::of(&bytes, rules.has_delayed_records, clock)
+        }
+        None => Waits::default(),
     };
     Ok((batches, waits))
 }

@@ -13,6 +13,11 @@ use parking_lot::Mutex;
 use crate::coordinators::Coordinators;
 use crate::node::Node;
 
+/// The group setting that names the dead letter topic.
+pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+/// The first `share.version` with dead letters.
+pub(super) const DEAD_LETTERS: i16 = 2;
+
 /// The settings of one group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct GroupRules {
@@ -57,6 +62,9 @@ impl GroupRules {
         let numbers = &node.config.settings.groups.share;
         let resource = ConfigResource { kind: ResourceType::Group, name: group.into() };
         let text = |name: &str| image.configs.value(&resource, name).map(str::trim);
+        let is = |name: &str, value: &str| {
+            text(name).is_some_and(|text| text.eq_ignore_ascii_case(value))
+        };
         let start = text("share.auto.offset.reset").unwrap_or("latest");
         let deliveries_max = numbers.delivery_count_limit.of(image, group);
         let is_committed = text("share.isolation.level") == Some("read_committed");
@@ -72,26 +80,24 @@ impl GroupRules {
                 pauses: text("kalda.share.retry.pauses")
                     .and_then(|text| Pauses::parse(text).ok())
                     .unwrap_or_default(),
-                is_ordered: text("kalda.share.order.by.key")
-                    .is_some_and(|text| text.eq_ignore_ascii_case("true")),
+                is_ordered: is("kalda.share.order.by.key", "true"),
+                stores_marks: super::stores_marks(image),
             },
             start: ShareStart::named(start).unwrap_or(ShareStart::Latest),
             isolation: match is_committed {
                 true => Isolation::ReadCommitted,
                 false => Isolation::ReadUncommitted,
             },
-            may_renew: text("share.renew.acknowledge.enable") != Some("false"),
-            has_delayed_records: text("kalda.share.deliver.at.enable") == Some("true"),
-            copies_dead_letters: text("errors.deadletterqueue.copy.record.enable") == Some("true"),
+            may_renew: !is("share.renew.acknowledge.enable", "false"),
+            has_delayed_records: is("kalda.share.deliver.at.enable", "true"),
+            copies_dead_letters: is("errors.deadletterqueue.copy.record.enable", "true"),
         }
     }
 }
 
 /// `errors.deadletterqueue.topic.name` of a group, if it has one.
 pub(super) fn dead_letter_topic<'a>(image: &'a Image, group: &str) -> Option<&'a str> {
-    /// The first `share.version` with dead letters.
-    const DEAD_LETTERS: i16 = 2;
     let resource = ConfigResource { kind: ResourceType::Group, name: group.into() };
-    let name = image.configs.value(&resource, "errors.deadletterqueue.topic.name")?.trim();
+    let name = image.configs.value(&resource, DEAD_LETTER_TOPIC)?.trim();
     (!name.is_empty() && image.feature("share.version") >= DEAD_LETTERS).then_some(name)
 }

@@ -11,6 +11,7 @@ use kalda_protocol::messages::alter_configs::{
 
 use crate::cluster::quorum::{ControllerRequest, Deciding};
 use crate::cluster::security::ListenerKind;
+use crate::coordinators::shares::dead_letters;
 use crate::node::{Node, locations};
 use crate::requests::broker_settings;
 use crate::requests::controlled::{Controlled, OwnPart};
@@ -52,6 +53,7 @@ impl Controlled for AlterConfigsRequest {
                     let checked = broker_settings::check(cx, name, after).await;
                     checked.map_err(|text| (ErrorCode::InvalidRequest, text))
                 }
+                None if resource_type == ResourceType::Group as i8 => check_group(cx, changes),
                 None => Ok(()),
             };
             match checked {
@@ -74,6 +76,18 @@ impl Controlled for AlterConfigsRequest {
     fn add_own_part(response: &mut AlterConfigsResponse, own: AlterConfigsResponse) {
         response.responses.extend(own.responses);
     }
+}
+
+/// Checks the settings of a group that depend on those of the brokers.
+pub(super) fn check_group<'a>(
+    cx: &RequestContext,
+    changes: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+) -> Result<(), (ErrorCode, String)> {
+    if cx.place == ListenerKind::Controllers {
+        return Ok(());
+    }
+    dead_letters::check_settings(&cx.broker.node, changes)
+        .map_err(|text| (ErrorCode::InvalidConfig, text))
 }
 
 /// Why this broker refuses a change of broker settings. A controller does not know which files, stores and servers

@@ -11,7 +11,7 @@ use kalda_protocol::messages::incremental_alter_configs::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 
-use super::alter_configs::forbidden_change;
+use super::alter_configs::{check_group, forbidden_change};
 use crate::cluster::quorum::{ControllerRequest, Deciding};
 use crate::cluster::security::ListenerKind;
 use crate::config::{cordoned, dynamic_listeners};
@@ -60,8 +60,12 @@ impl Controlled for IncrementalAlterConfigsRequest {
             let changes = resource.configs.iter().map(|it| {
                 (it.name.as_str(), it.value.as_deref().filter(|_| it.config_operation != DELETE))
             });
-            let forbidden =
-                forbidden_change(cx, resource.resource_type, &resource.resource_name, changes);
+            let forbidden = forbidden_change(
+                cx,
+                resource.resource_type,
+                &resource.resource_name,
+                changes.clone(),
+            );
             let altered = match ResourceType::from_wire(resource.resource_type) {
                 Some(ResourceType::BrokerLogger) => check_node(&cx.broker, &resource.resource_name)
                     .and_then(|()| log_levels::alter(&resource.configs, self.validate_only)),
@@ -82,6 +86,11 @@ impl Controlled for IncrementalAlterConfigsRequest {
                     }
                     Err(problem) => Err((ErrorCode::InvalidRequest, problem)),
                 },
+                Some(ResourceType::Group)
+                    if let Err(refusal) = check_group(cx, changes.clone()) =>
+                {
+                    Err(refusal)
+                }
                 _ => {
                     others.push(resource);
                     continue;

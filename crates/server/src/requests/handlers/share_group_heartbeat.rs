@@ -87,7 +87,7 @@ async fn initialize(
     let requests = heartbeat.to_initialize.iter().map(|(topic_id, partition, start)| {
         let key =
             ShareKeyOf { group: group.to_owned(), topic_id: *topic_id, partition: *partition };
-        InitializeShareState { key, state_epoch, start: *start }
+        InitializeShareState { key, state_epoch, start: *start, progress: None }
     });
     let done = in_order(requests, |request| {
         let broker = Arc::clone(&cx.broker);

@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kalda_coordinator::share::{
-    BeginShareReset, DeleteShareState, ForgetShareTopics, InitializeShareState, ReadShareSummary,
-    ShareGroupTopics, ShareKeyOf, ShareStateInitialized, ShareTopic, ShareTopics,
+    BeginShareReset, DeleteShareState, ForgetShareTopics, InitializeShareState, ReadShareState,
+    ReadShareSummary, ShareGroupTopics, ShareKeyOf, ShareStateInitialized, ShareTopic, ShareTopics,
 };
+use kalda_extensions::state::queue::Progress;
 use kalda_metadata::Image;
 use kalda_model::{LeaderEpoch, Offset, TopicId};
 use kalda_protocol::ErrorCode;
@@ -32,7 +33,7 @@ use kalda_protocol::messages::list_offsets::{
 use super::group_caller::caller;
 use super::repeats::keep_few;
 use crate::coordinators::runtime::remote;
-use crate::coordinators::shares::persister;
+use crate::coordinators::shares::{persister, stores_marks};
 use crate::node::in_order::in_order;
 use crate::requests::broker::Broker;
 use crate::requests::changes::offsets;
@@ -45,9 +46,10 @@ impl Handle for DescribeShareGroupOffsetsRequest {
 
     async fn handle(self, cx: &RequestContext) -> DescribeShareGroupOffsetsResponse {
         let mut groups = Vec::with_capacity(self.groups.len());
+        let wants_progress = self.kalda_wants_progress && stores_marks(&cx.broker.node.image());
         for group in self.groups {
             let id = group.group_id.clone();
-            groups.push(match describe(cx, group).await {
+            groups.push(match describe(cx, group, wants_progress).await {
                 Ok(topics) => DescribeShareGroupOffsetsResponseGroup {
                     group_id: id,
                     topics,
@@ -79,6 +81,7 @@ async fn topics_of(cx: &RequestContext, group: &str) -> Result<ShareTopics, Erro
 async fn describe(
     cx: &RequestContext,
     group: DescribeShareGroupOffsetsRequestGroup,
+    wants_progress: bool,
 ) -> Result<Vec<DescribeShareGroupOffsetsResponseTopic>, ErrorCode> {
     let known = topics_of(cx, &group.group_id).await?.topics;
     let image = cx.broker.node.image();
@@ -106,6 +109,7 @@ async fn describe(
             async move {
                 let partition = key.partition;
                 let found = match is_known {
+                    true if wants_progress => describe_progress(&broker, &name, key).await,
                     true => describe_partition(&broker, &name, key).await,
                     false => Err(ErrorCode::UnknownTopicOrPartition),
                 };
@@ -136,7 +140,7 @@ async fn describe_partition(
     let state =
         persister::ask(&broker.coordinators, ReadShareSummary { key }).await?.unwrap_or_default();
     // A group has no offset until it has got a record, as in Kafka.
-    let start = state.start.filter(|_| state.done >= 0);
+    let start = state.deliveries.start.filter(|_| state.done >= 0);
     let lag = match start {
         Some(start) => {
             let end = end_offset(broker, topic, partition_index).await;
@@ -150,9 +154,31 @@ async fn describe_partition(
         leader_epoch: state.leader_epoch,
         lag,
         error_message: None,
-        kalda_unread_start: persister::wire(state.start.filter(|_| start.is_none())),
+        kalda_unread_start: persister::wire(state.deliveries.start.filter(|_| start.is_none())),
         ..DescribeShareGroupOffsetsResponsePartition::default()
     })
+}
+
+/// The same with the group's progress. The start is that of the progress, and the lag is older than both.
+async fn describe_progress(
+    broker: &Arc<Broker>,
+    topic: &str,
+    key: ShareKeyOf,
+) -> Result<DescribeShareGroupOffsetsResponsePartition, ErrorCode> {
+    let mut described = describe_partition(broker, topic, key.clone()).await?;
+    if described.start_offset.max(described.kalda_unread_start) < 0 {
+        return Ok(described);
+    }
+    // Without a leader epoch, the read fences no leader.
+    let request = ReadShareState { key, leader_epoch: LeaderEpoch::UNKNOWN.0 };
+    let deliveries = persister::ask(&broker.coordinators, request).await?.deliveries;
+    match described.start_offset >= 0 {
+        true => described.start_offset = persister::wire(deliveries.start),
+        false => described.kalda_unread_start = persister::wire(deliveries.start),
+    }
+    described.kalda_progress =
+        deliveries.into_progress().map(|progress| progress.encode()).unwrap_or_default().into();
+    Ok(described)
 }
 
 /// The end of the records that consumers can see, from the leader of the partition.
@@ -228,11 +254,16 @@ async fn alter(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for partition in topic.partitions {
             let index = partition.partition_index;
+            let progress = Progress::decode(&partition.kalda_progress);
             let altered = match is_known(&topic.topic_name, index) {
+                Some(_) if progress.is_none() && !partition.kalda_progress.is_empty() => {
+                    Err(ErrorCode::InvalidRequest)
+                }
                 Some(topic_id) => {
                     let key = ShareKeyOf { group: group.clone(), topic_id, partition: index };
                     let start = Some(Offset(partition.start_offset.max(0)));
-                    let request = InitializeShareState { key, state_epoch, start };
+                    let progress = progress.filter(|_| stores_marks(&image));
+                    let request = InitializeShareState { key, state_epoch, start, progress };
                     let altered = persister::ask(&cx.broker.coordinators, request).await;
                     initialized.extend(altered.is_ok().then_some((topic_id, index)));
                     let (name, start) = (&topic.topic_name, partition.start_offset);

@@ -7,7 +7,7 @@ use kalda_coordinator::share::{
     DeleteShareState, InitializeShareState, ReadShareState, ReadShareSummary, ShareKeyOf,
     StateBatch, StoredShareState, WriteShareState, encode_marks,
 };
-use kalda_extensions::state::queue::Marks;
+use kalda_extensions::state::queue::{Marks, Progress};
 use kalda_model::TopicId;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::{
@@ -64,8 +64,9 @@ impl Handle for initialize::InitializeShareGroupStateRequest {
         let topics = self.topics.into_iter().map(|topic| (topic.topic_id, topic.partitions));
         let read = |key: &dyn Fn(i32) -> ShareKeyOf, asked: initialize::PartitionData| {
             let (key, start) = (key(asked.partition), from_wire(asked.start_offset));
-            let state_epoch = asked.state_epoch;
-            (asked.partition, Ok(InitializeShareState { key, state_epoch, start }))
+            let (state_epoch, progress) =
+                (asked.state_epoch, Progress::decode(&asked.kalda_progress));
+            (asked.partition, Ok(InitializeShareState { key, state_epoch, start, progress }))
         };
         let result = |(partition, result)| {
             let (error_code, error_message) = errors(&result);
@@ -90,15 +91,17 @@ impl Handle for read::ReadShareGroupStateRequest {
         let result = |(partition, result)| {
             let (error_code, error_message) = errors(&result);
             let state: StoredShareState = result.unwrap_or_default();
+            let (state_batches, kalda_batches) = state.deliveries.batches_of_message();
             read::PartitionResult {
                 partition,
                 error_code,
                 error_message,
                 state_epoch: state.state_epoch,
-                start_offset: wire(state.start),
-                state_batches: state.batches.into_iter().map(Into::into).collect(),
+                start_offset: wire(state.deliveries.start),
+                state_batches,
+                kalda_batches,
                 kalda_marks: encode_marks(
-                    Some(&state.marks).filter(|marks| **marks != Marks::default()),
+                    Some(&state.deliveries.marks).filter(|marks| **marks != Marks::default()),
                 ),
             }
         };
@@ -175,7 +178,7 @@ impl Handle for summary::ReadShareGroupStateSummaryRequest {
                 error_message,
                 state_epoch: state.state_epoch,
                 leader_epoch: state.leader_epoch,
-                start_offset: wire(state.start),
+                start_offset: wire(state.deliveries.start),
                 delivery_complete_count: state.done,
                 kalda_failed: state.failed,
                 kalda_first_failed: state.first_failed,

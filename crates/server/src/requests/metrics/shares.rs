@@ -48,7 +48,10 @@ pub(super) async fn starts(
                     let found = coordinators.shares.observe(coordinators, &key.text(), |shard| {
                         let state = shard.summary(&key).unwrap_or_default();
                         let failed = Failed { count: state.failed, first: state.first_failed };
-                        state.start.map_or((-1, -1, failed), |start| (start.0, state.done, failed))
+                        state
+                            .deliveries
+                            .start
+                            .map_or((-1, -1, failed), |start| (start.0, state.done, failed))
                     });
                     stored.extend(found.map(|found| ((at, topic_id, partition), found)));
                 }

@@ -9,7 +9,7 @@ use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Client, ErrorCode, TopicPartition};
 use kalda_inspect::RecordFilter;
 use kalda_inspect::queue::{self, Failed, Marks, Step};
-use kalda_inspect::schemas::{Encoded, Schemas};
+use kalda_inspect::schemas::Schemas;
 use serde_json::json;
 
 use crate::commands::args::{dry_run, json, number, operand, option, yes};
@@ -92,16 +92,7 @@ fn list(request: &Request) -> Outcome {
         let (mut failed, terms, schemas) = begin(request, client).await?;
         let (mut rows, mut is_cut) = (Vec::new(), false);
         let show = |record: kalda_client::ConsumedRecord, mark: queue::Mark| {
-            let text = |encoded: Option<Encoded<'_>>, data: Option<&[u8]>| {
-                let decoded = encoded.and_then(|encoded| schemas.decode(encoded));
-                decoded
-                    .map(|decoded| decoded.json)
-                    .or(data.map(|data| String::from_utf8_lossy(data).into_owned()))
-            };
-            let (key, value) = (
-                text(Encoded::key(&record), record.key.as_deref()),
-                text(Encoded::value(&record), record.value.as_deref()),
-            );
+            let [key, value] = queue::content(&record, &schemas);
             let at = &record.partition;
             is_cut = rows.len() >= count_max;
             rows.extend((!is_cut).then(|| {

@@ -72,7 +72,7 @@ fn a_lock_that_ends_during_a_failing_write_is_over() {
         "that was the last attempt"
     );
     store(&mut partition);
-    assert_eq!((partition.start(), partition.failed().all().len()), (Offset(1), 1));
+    assert_eq!((partition.start(), partition.failed().all().count()), (Offset(1), 1));
 }
 
 /// KAFKA-19476: a cancelled timer released an acknowledged record.
@@ -134,5 +134,5 @@ fn dead_letters_survive_a_leader_change() {
     // Without a dead letter topic, the others have failed.
     assert!(next.dead_letters(&RULES, 9).is_empty());
     store(&mut next);
-    assert_eq!((next.start(), next.failed().all()[0].first), (Offset(2), 1));
+    assert_eq!((next.start(), next.failed().all().next().unwrap().first), (Offset(2), 1));
 }

@@ -6,7 +6,7 @@ use kalda_extensions::state::queue::Fate;
 use proptest::prelude::*;
 
 use super::*;
-use crate::share::state::merge::merge;
+use crate::share::Deliveries;
 
 /// A leader, its share coordinator, and a log with batches of ten records.
 struct Queue {
@@ -17,9 +17,7 @@ struct Queue {
     now_ms: i64,
     /// The monotonic clock of this leader is so far ahead.
     skew_ms: i64,
-    start: Offset,
-    batches: Vec<StateBatch>,
-    marks: Marks,
+    stored: Deliveries,
 }
 
 impl Queue {
@@ -30,7 +28,6 @@ impl Queue {
         let keys = (0..len).filter_map(|offset| {
             Some((Offset(offset), (offset * offset / 3).unsigned_abs().checked_rem(key_count)?))
         });
-        let (batches, marks) = Default::default();
         Self {
             partition: fresh(),
             settings,
@@ -38,9 +35,7 @@ impl Queue {
             keys: keys.collect(),
             now_ms: 0,
             skew_ms: 0,
-            start: Offset(0),
-            batches,
-            marks,
+            stored: Deliveries { start: Some(Offset(0)), ..Deliveries::default() },
         }
     }
 
@@ -58,7 +53,12 @@ impl Queue {
                 self.partition.next_offset(&self.settings).filter(|from| from.0 < self.len)
         {
             let batches = &[batch(from.0 / 10 * 10, from.0 / 10 * 10 + 9)];
-            let fetched = Fetched { from, batches, delayed: &[], keys: &self.keys };
+            let keys = if batches[0].last < self.partition.keys_known_end() {
+                &[][..]
+            } else {
+                &self.keys
+            };
+            let fetched = Fetched { from, batches, delayed: &[], keys };
             self.partition.acquire(fetched, &mut acquisition, &self.settings, now_ms);
         }
         acquisition.ranges().to_vec()
@@ -72,16 +72,8 @@ impl Queue {
     /// The share coordinator stores the next write, whether or not the leader learns of it.
     fn store(&mut self, is_confirmed: bool) {
         let Some(write) = self.partition.take_write(&self.settings, self.clock()) else { return };
-        self.start = self.start.max(write.start);
-        merge(&mut self.batches, &write.batches, self.start);
-        if let Some(changes) = write.marks {
-            Marks::decode(&changes.encode())
-                .unwrap()
-                .all()
-                .iter()
-                .for_each(|mark| self.marks.set(*mark));
-            self.marks.forgotten = changes.forgotten;
-        }
+        let changes = write.marks.map(|changes| Marks::decode(&changes.encode()).unwrap());
+        self.stored.apply(Some(write.start), &write.batches, changes.as_ref());
         self.partition.on_written(write.id, is_confirmed, &self.settings, self.clock().now_ms);
     }
 
@@ -92,12 +84,12 @@ impl Queue {
 
     fn change_leader(&mut self) {
         self.skew_ms += 77_777;
-        self.partition = SharePartition::load(Some(self.start), Offset(0), &self.batches);
-        self.partition.resume(self.marks.clone(), self.clock());
+        self.partition = SharePartition::load(self.stored.start, Offset(0), &self.stored.batches);
+        self.partition.resume(self.stored.marks.clone(), &self.settings, self.clock());
     }
 
     fn failed(&self) -> Vec<i64> {
-        self.marks.failed().flat_map(|mark| mark.first..=mark.last).collect()
+        self.stored.marks.failed().flat_map(|mark| mark.first..=mark.last).collect()
     }
 }
 
@@ -115,7 +107,20 @@ fn pauses_grow_and_survive_a_change_of_leader() {
         assert_eq!(words(&queue.fetch(10)), wanted);
     }
     queue.finish(0, 0, RELEASE);
-    assert_eq!((queue.failed(), queue.start), (vec![0], Offset(10)));
+    assert_eq!((queue.failed(), queue.stored.start), (vec![0], Some(Offset(10))));
+}
+
+#[test]
+fn a_pause_that_a_wrong_clock_has_stored_ends_after_its_length() {
+    let mut queue = Queue::new(10, 0);
+    queue.now_ms = 3_600_000;
+    queue.fetch(10);
+    queue.finish(0, 9, RELEASE);
+    queue.now_ms = 0;
+    queue.change_leader();
+    assert_eq!(queue.fetch(10), []);
+    queue.now_ms = 1_040;
+    assert_eq!(words(&queue.fetch(10)), "0-9*2");
 }
 
 #[test]
@@ -126,7 +131,11 @@ fn a_retry_delivers_only_the_failed_records_and_survives_a_change_of_leader() {
         queue.finish(first, last, kind);
     }
     queue.change_leader();
-    assert_eq!(queue.partition.retry(&[(0, 8)], Offset(3)).0.all().len(), 1);
+    // A call that is repeated names the same records that stay failed.
+    for _ in 0..2 {
+        let (left, _) = queue.partition.retry(&[(0, 8)], Offset(3));
+        assert_eq!(Vec::from_iter(left.all().map(|mark| (mark.first, mark.last))), [(2, 2)]);
+    }
     queue.store(true);
     queue.change_leader();
     assert_eq!((words(&queue.fetch(10)), queue.failed()), ("3-3*1".to_owned(), vec![2, 9]));
@@ -134,7 +143,10 @@ fn a_retry_delivers_only_the_failed_records_and_survives_a_change_of_leader() {
     queue.partition.drop_failed(&[(9, 9)]);
     queue.store(true);
     queue.change_leader();
-    assert_eq!((queue.fetch(10), queue.marks.all().len(), queue.start), (vec![], 1, Offset(10)));
+    assert_eq!(
+        (queue.fetch(10), queue.stored.marks.all().count(), queue.stored.start),
+        (vec![], 1, Some(Offset(10)))
+    );
 }
 
 #[test]
@@ -145,7 +157,51 @@ fn a_million_waiting_records_hold_up_no_other() {
         queue.finish(first, first + 99, RELEASE);
     }
     assert_eq!(words(&queue.fetch(100)), "1000000-1000009*1");
-    assert!(queue.partition.runs.len() + queue.marks.all().len() < 5);
+    assert!(queue.partition.runs.len() + queue.stored.marks.all().count() < 5);
+}
+
+/// Every second of so many records waits. A new leader delivers the ten after them.
+fn scatter(count: i64) -> Queue {
+    let mut queue = Queue::new(count + 10, 0);
+    for first in (0..count).step_by(100) {
+        assert_eq!(queue.fetch(100).last().unwrap().last, Offset(first + 99));
+        (first..first + 100).for_each(|offset| {
+            queue.acknowledge(offset, offset, [RELEASE, ACCEPT][offset as usize % 2])
+        });
+        queue.store(true);
+    }
+    queue.change_leader();
+    assert_eq!(words(&queue.fetch(100)), format!("{count}-{}*1", count + 9));
+    assert_eq!((queue.partition.runs.len(), queue.stored.batches.len()), (2, 1));
+    queue
+}
+
+#[test]
+#[ignore = "takes a minute without optimisation"]
+fn a_million_scattered_waiting_records_hold_up_no_other() {
+    let marks = scatter(2_000_000).stored.marks;
+    assert!(marks.ranges(Fate::Waiting) == 1_000_000 && marks.encode().len() < 6_000_000);
+}
+
+#[test]
+fn scattered_waiting_records_need_no_runs_and_come_back_in_portions() {
+    let mut queue = scatter(26_000);
+    // Apache Kafka would deliver the records after its batches again.
+    let (plain, _) = queue.stored.batches_of_message::<StateBatch>();
+    assert_eq!((plain.len(), plain.last().unwrap().last), (24_000, Offset(23_999)));
+    queue.finish(26_000, 26_009, ACCEPT);
+    queue.now_ms += 2_000;
+    for first in (0..26_000).step_by(200) {
+        let due = queue.fetch(500);
+        assert!(
+            due.iter()
+                .map(|range| (range.last.0, range.deliveries))
+                .eq((first..first + 200).step_by(2).map(|offset| (offset, 2)))
+        );
+        due.iter().for_each(|range| queue.acknowledge(range.first.0, range.last.0, ACCEPT));
+        queue.store(true);
+    }
+    assert_eq!(queue.stored, Deliveries { start: Some(Offset(26_010)), ..Deliveries::default() });
 }
 
 #[test]
@@ -159,7 +215,10 @@ fn the_oldest_failures_become_a_number() {
         queue.store(true);
     }
     queue.store(true);
-    assert_eq!((queue.failed().len(), queue.failed()[0], queue.marks.forgotten), (10_000, 100, 50));
+    assert_eq!(
+        (queue.failed().len(), queue.failed()[0], queue.stored.marks.forgotten),
+        (10_000, 100, 50)
+    );
 }
 
 #[test]
@@ -192,6 +251,8 @@ enum Event {
     Acknowledge(usize, i8, bool),
     Pass(i64),
     Leader,
+    /// A restore or a mirror gives the state to another cluster.
+    Copy,
     Retry,
 }
 
@@ -201,6 +262,7 @@ fn event() -> impl Strategy<Value = Event> {
         9 => (0..8_usize, ACCEPT..=REJECT, prop::bool::weighted(0.9)).prop_map(|(at, kind, is_confirmed)| Event::Acknowledge(at, kind, is_confirmed)),
         2 => prop_oneof![0..2_000_i64, 0..40_000_i64].prop_map(Event::Pass),
         1 => Just(Event::Leader),
+        1 => Just(Event::Copy),
         1 => Just(Event::Retry),
     ]
 }
@@ -255,6 +317,13 @@ impl Seen {
                 self.held.clear();
                 queue.change_leader();
             }
+            Event::Copy => {
+                let (start, progress) =
+                    (queue.stored.start.unwrap(), queue.stored.clone().into_progress().unwrap());
+                queue.stored = Deliveries::of_copy(start, progress.clone()).0;
+                assert_eq!(queue.stored.clone().into_progress(), Some(progress));
+                self.apply(queue, &Event::Leader);
+            }
             Event::Retry => {
                 queue.partition.retry(&[(0, i64::MAX)], Offset(0));
                 queue.store(true);
@@ -263,6 +332,19 @@ impl Seen {
         self.perhaps_finished
             .extend(queue.failed().into_iter().chain(self.perhaps_accepted.iter().copied()));
         queue.partition.runs.assert_consistent(queue.partition.start, queue.partition.end);
+        // Apache Kafka, which ignores the marks, would deliver each record that is neither accepted nor failed.
+        let ((plain, _), failed) =
+            (queue.stored.batches_of_message::<StateBatch>(), queue.failed());
+        let finished = plain
+            .iter()
+            .filter(|batch| batch.state.is_final())
+            .flat_map(|batch| batch.first.0..=batch.last.0);
+        for offset in (0..queue.stored.start.unwrap().0).chain(finished) {
+            assert!(
+                self.perhaps_accepted.contains(&offset) || failed.contains(&offset),
+                "Kafka skips {offset}"
+            );
+        }
     }
 
     fn on_delivered(&mut self, queue: &Queue, offset: i64, deliveries: i16) {
@@ -302,6 +384,6 @@ proptest! {
         let failed = queue.failed();
         prop_assert!((0..40).all(|offset| seen.perhaps_accepted.contains(&offset) || failed.contains(&offset)));
         prop_assert!(failed.iter().all(|offset| !seen.accepted.contains(offset)));
-        prop_assert_eq!((queue.start, queue.marks.within(Fate::Waiting, 0, 40).count()), (Offset(40), 0));
+        prop_assert_eq!((queue.stored.start, queue.stored.marks.ranges(Fate::Waiting)), (Some(Offset(40)), 0));
     }
 }

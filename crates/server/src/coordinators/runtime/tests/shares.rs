@@ -19,7 +19,8 @@ fn a_fetch_with_a_response_is_not_kept() {
         let topic_id = image.topics.by_name("t").unwrap().id;
         let key = ShareKeyOf { group: "g".to_owned(), topic_id, partition: 0 };
         let start = Some(Offset(0));
-        let initialize = InitializeShareState { key: key.clone(), state_epoch: 0, start };
+        let initialize =
+            InitializeShareState { key: key.clone(), state_epoch: 0, start, progress: None };
         persister::ask(&broker.coordinators, initialize).await.unwrap();
         let live = broker
             .coordinators

@@ -11,7 +11,7 @@ use super::LivePartition;
 use crate::coordinators::Coordinators;
 
 impl LivePartition {
-    /// Returns the records that were listed, or those that have changed, once that is stored.
+    /// Returns the records that are failed after the step, once it is stored.
     pub(crate) async fn serve_failed(
         self: &Arc<Self>,
         coordinators: &Arc<Coordinators>,
@@ -32,22 +32,22 @@ impl LivePartition {
         let log_start =
             self.hosted.with_leader_log(self.leader_epoch, |log, _| log.log_start_offset())?;
         let (stored, pending) = oneshot::channel();
-        let changed = {
+        let left = {
             let mut state = self.lock()?;
             state.partition.on_log_start(log_start);
-            let (changed, write) = match step {
+            let (left, write) = match step {
                 Step::List => {
                     self.write_changes(coordinators, &mut state);
                     return Ok(state.partition.failed());
                 }
                 Step::Retry(ranges) => state.partition.retry(ranges, log_start),
-                Step::Drop(ranges) => state.partition.drop_failed(ranges),
-                Step::DropForgotten => state.partition.drop_forgotten(),
+                Step::Drop(ranges) => (Marks::default(), state.partition.drop_failed(ranges)),
+                Step::DropForgotten => (Marks::default(), state.partition.drop_forgotten()),
             };
             state.acknowledging.push((write, stored));
             self.write_changes(coordinators, &mut state);
-            changed
+            left
         };
-        pending.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)).map(|()| changed)
+        pending.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)).map(|()| left)
     }
 }
