@@ -27,7 +27,7 @@ async function main() {
     page.on("pageerror", (error) => problems.push(String(error)));
     page.on("console", (message) => message.type() === "error" && !REFUSED.test(message.location().url) && problems.push(message.text()));
     await firstPage(page);
-    for (const step of [topics, records, schemas, live, produce, lineEnds, resend, deadLetter, since, usage, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone]) {
+    for (const step of [topics, records, schemas, live, produce, lineEnds, resend, deadLetter, since, usage, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone, failedRecords]) {
       try {
         console.time(step.name);
         await step(page);
@@ -250,6 +250,20 @@ async function deadLetter(page) {
   await page.getByRole("dialog").getByRole("button", { name: "Send" }).click();
   await text(page, "Written to partition");
   assert.equal(String(execFileSync(kalda, ["consume", "payments", "-b", bootstrap, "-e", "-o", "-1"])), "arrived live\n");
+}
+
+async function failedRecords(page) {
+  const run = (line, input) => execFileSync(kalda, [...line.split(" "), "--bootstrap-server", bootstrap], { input, stdio: "pipe" });
+  await page.setViewportSize({ width: 1280, height: 800 });
+  run("queue create mails");
+  run("produce mails -K|", `old|gone\nanna|{"to":"<b>anna</b>@example.org"}\nben|${"long ".repeat(200)}\n`);
+  run("console-share-consumer --topic mails --group mails --reject --max-messages 3");
+  run("topic trim mails:0 --before 1 --yes");
+  await open(page, "/groups/mails");
+  await text(page, "no longer in the topic");
+  const cells = await page.getByRole("row", { name: /anna/ }).getByRole("cell").allInnerTexts();
+  assert.deepEqual(cells.toSpliced(4, 1), ["mails", "0", "1", "1", "anna", '{"to":"<b>anna</b>@example.org"}']);
+  await text(page, "kalda queue retry --bootstrap-server");
 }
 
 async function since(page) {

@@ -1,11 +1,14 @@
 //! Groups: the list with the total lag, and one with its members and offsets.
 
-use kalda_client::Error;
+use std::collections::BTreeMap;
+
 use kalda_client::admin::{GroupListing, ResourceKind};
+use kalda_client::{ConsumedRecord, Error, TopicPartition};
 use kalda_inspect::groups::{Group, Kind, Topics, survey};
-use kalda_inspect::queue;
+use kalda_inspect::queue::{self, Mark};
 use kalda_protocol::ErrorCode;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use super::cluster::PATIENCE;
 use super::{Call, Failure};
@@ -14,6 +17,8 @@ use super::{Call, Failure};
 const LAGS_MAX: usize = 10_000;
 /// The most failed records on the page of a group.
 const FAILED_MAX: usize = 200;
+/// Of their keys and values, the page shows the beginning. Its links lead to the whole records.
+const CONTENT_CHARS_MAX: usize = 300;
 
 /// `GET /api/groups`: all groups, or those whose name has all words of `search`, or those that read
 /// `topic`. Their lag is then that in the topic.
@@ -62,16 +67,48 @@ fn summary(group: &Group) -> Value {
 
 /// `GET /api/groups/{group}/failed`: the failed records of a share group.
 pub(super) async fn failed(call: &Call<'_>, group: &str) -> Result<Value, Failure> {
-    let failed = queue::failed(&call.admin().with_timeout(PATIENCE), group, PATIENCE).await?;
-    let records = failed.marks().flat_map(|(at, mark)| {
-        (mark.first..=mark.last).map(move |offset| {
-            json!({ "topic": &*at.topic, "partition": at.partition, "offset": offset, "attempts": mark.deliveries, "failedAt": mark.at_ms })
+    let mut failed = queue::failed(&call.admin().with_timeout(PATIENCE), group, PATIENCE).await?;
+    let each = |(at, mark): (_, Mark)| {
+        (mark.first..=mark.last)
+            .map(move |offset| (at, Mark { first: offset, last: offset, ..mark }))
+    };
+    let (mut shown, mut contents) = (queue::Failed::default(), BTreeMap::new());
+    for (at, mark) in failed.marks().flat_map(each).take(FAILED_MAX) {
+        shown.partitions.entry(TopicPartition::clone(at)).or_default().set(mark);
+    }
+    let (schemas, _place) = (call.schemas(), call.take_scan()?);
+    let keep = |record: ConsumedRecord, _| {
+        let content = queue::content(&record, &schemas).map(|text| text.map(shortened));
+        contents.insert((record.partition, record.offset.0), content);
+        true
+    };
+    // A user who may not read a topic still sees its offsets.
+    let why_unread =
+        match timeout(PATIENCE, shown.read(&call.account.client, ("", &schemas), keep)).await {
+            Ok(Ok(gaps)) => gaps.first().map(ToString::to_string),
+            Ok(Err(error)) => Some(error.to_string()),
+            Err(_) => Some("the brokers have not sent them in time".to_owned()),
+        };
+    let records = failed.marks().flat_map(each).take(FAILED_MAX).map(|(at, mark)| {
+        let content = contents
+            .remove(&(at.clone(), mark.first))
+            .map(|[key, value]| json!({ "key": key, "value": value }));
+        json!({
+            "topic": &*at.topic, "partition": at.partition, "offset": mark.first,
+            "attempts": mark.deliveries, "failedAt": mark.at_ms, "content": content,
         })
     });
-    let records = Vec::from_iter(records.take(FAILED_MAX));
+    let (records, gaps) = (Vec::from_iter(records), std::mem::take(&mut failed.gaps));
     Ok(
-        json!({ "count": failed.count() + failed.forgotten(), "records": records, "gaps": failed.gaps }),
+        json!({ "count": failed.count() + failed.forgotten(), "records": records, "gaps": gaps, "whyUnread": why_unread }),
     )
+}
+
+fn shortened(text: String) -> String {
+    match text.char_indices().nth(CONTENT_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
 }
 
 /// `POST /api/groups/{group}/delete`, for a group of any kind.

@@ -169,7 +169,7 @@ export function useCommand(): (command: string) => string {
   const session = useSession();
   const account = session.needsLogin ? " --command-config client.properties" : "";
   return (command) => {
-    const [tool] = command.match(/^(?:topic|partition|broker|group|user|acl|schema|backup|mirror) \w+|^\S*/)!;
+    const [tool] = command.match(/^(?:topic|partition|broker|group|user|acl|schema|backup|mirror|queue) \w+|^\S*/)!;
     return `kalda ${tool} --bootstrap-server ${session.bootstrap}${account}${command.slice(tool.length)}`;
   };
 }

@@ -9,17 +9,27 @@ interface FailedRecord {
   offset: number;
   attempts: number;
   failedAt: number;
+  /** The beginnings of the key and the value. Null if the record was not read. */
+  content: { key: string | null; value: string | null } | null;
+}
+
+interface FailedRecords {
+  count: number;
+  records: FailedRecord[];
+  gaps: string[];
+  whyUnread: string | null;
 }
 
 /** The records that a share group has given up on. */
 export function Failed({ group }: { group: string }) {
-  const { data, error } = useData<{ count: number; records: FailedRecord[]; gaps: string[] }>(path("groups", group, "failed"));
+  const { data, error } = useData<FailedRecords>(path("groups", group, "failed"));
   const command = useCommand();
   if (!data) return error ? <Waiting error={error} /> : null;
   if (!data.count && !data.gaps.length) return null;
   return (
     <Card title="Failed records">
       {data.gaps.length > 0 && <Problem>The list is incomplete: {data.gaps.join("; ")}.</Problem>}
+      {data.whyUnread && <Problem>Keys and values are missing: {data.whyUnread}</Problem>}
       {data.count > data.records.length && (
         <p>
           These are the first {count(data.records.length)} of {many(data.count, "record")}.
@@ -43,9 +53,19 @@ export function Failed({ group }: { group: string }) {
           },
           { name: "Attempts", right: true, cell: (record) => record.attempts },
           { name: "Failed", wide: true, sort: (record) => record.failedAt, cell: (record) => time(record.failedAt) },
+          { name: "Key", value: (record) => record.content?.key ?? null, cell: (record) => <Content text={record.content?.key} /> },
+          {
+            name: "Value",
+            value: (record) => record.content?.value ?? null,
+            cell: (record) => (record.content || data.whyUnread ? <Content text={record.content?.value} /> : <span class="dim">no longer in the topic</span>),
+          },
         ]}
       />
       <Command of={command(`queue retry ${quoted(group)}`)} />
     </Card>
   );
+}
+
+function Content({ text }: { text: string | null | undefined }) {
+  return text === null ? <span class="dim">null</span> : <code class="excerpt" title={text}>{text}</code>;
 }
