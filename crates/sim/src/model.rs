@@ -16,6 +16,7 @@ mod outages;
 mod pipelines;
 mod player;
 mod promises;
+mod queues;
 mod readers;
 mod reduce;
 mod script;

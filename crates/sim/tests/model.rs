@@ -98,6 +98,7 @@ scripts! {
     a_mirror_follows_a_recovered_source
     a_mirror_passes_a_new_leader_epoch_at_the_start_of_a_segment
     a_new_topic_lists_no_offsets_of_a_deleted_one
+    a_pause_from_a_wrong_clock_holds_up_no_record
     a_power_cut_reopens_no_tiered_transaction
     a_reader_starts_a_partition_again_that_a_shrink_had_removed
     a_recovery_waits_for_the_task_of_an_interrupted_one

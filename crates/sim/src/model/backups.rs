@@ -171,9 +171,8 @@ impl Player {
         };
         let target = if step.verb == Verb::Restore { &*step.name } else { COPY };
         let ended = self.restore_topic(step, (place, Point::Backup(number)), target).await?;
-        // A backup has only the start offsets of a share group, so the promises let it repeat records.
         if let Ended::Done(Restored { shortfalls, .. }) = &ended
-            && shortfalls.iter().any(|it| !it.cause.ends_with("finished records again"))
+            && !shortfalls.is_empty()
         {
             return broken("a whole backup falls short", format!("{shortfalls:?}"));
         }

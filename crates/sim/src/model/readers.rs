@@ -1,27 +1,24 @@
-//! The groups: three that read a little and stop, a share group, and those that stay connected.
+//! The groups: three that read a little and stop, and those that stay connected.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use kalda_client::admin::{ConfigResource, ResourceType};
-use kalda_client::consumer::Acknowledge;
 use kalda_client::{Client, CommittedOffset, CommittedOffsets, Error, TopicPartition};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::checks::seen;
 use super::commands::PATIENCE;
 use super::player::{Ended, Player};
-use super::promises::{Due, Id, Progress, QUEUE, Seen, split};
+use super::promises::{Due, Id, Progress, Record, Seen, split};
 use super::script::Step;
-use super::topics::set;
 use super::writers::Kind;
 use super::{Checked, broken};
 
 pub(super) const GROUPS: [&str; 3] = ["classic", "modern", "transactional"];
-const POLL: Duration = Duration::from_millis(200);
+pub(super) const POLL: Duration = Duration::from_millis(200);
 const CLASSIC: &[(&str, &str)] =
     &[("session.timeout.ms", "6000"), ("heartbeat.interval.ms", "1000")];
 const MODERN: &[(&str, &str)] = &[("group.protocol", "consumer")];
@@ -82,63 +79,24 @@ impl Player {
         Ok(Ended::Refused(format!("{outcome:?}")))
     }
 
-    /// Takes all records, and releases some of them once.
-    pub(super) async fn share(&self, step: &Step) -> Checked<Ended> {
-        let (name, group) =
-            (&*step.name, ConfigResource { kind: ResourceType::Group, name: QUEUE.to_owned() });
-        let settings = [
-            ("share.auto.offset.reset", Some("earliest")),
-            ("share.isolation.level", Some("read_committed")),
-        ];
-        self.insist("a setting of a group", async || set(&self.admin(), &group, &settings).await)
-            .await?;
-        sleep(POLL).await;
-        let session = async || {
-            let own = [("group.id", QUEUE), ("share.acknowledgement.mode", "explicit")];
-            let mut consumer = self.client(&own).share_consumer([name])?;
-            // Records that were accepted before would come by then.
-            let quiet_until = Instant::now() + Duration::from_secs(1);
-            while !self.unread(QUEUE, name).is_empty() || Instant::now() < quiet_until {
-                let mut accepted = Vec::new();
-                for shared in consumer.poll(POLL).await? {
-                    let one = seen(&shared.record);
-                    let is_released = shared.delivery_count == 1 && one.id.is_multiple_of(4);
-                    consumer.acknowledge(
-                        &shared.record,
-                        if is_released { Acknowledge::Release } else { Acknowledge::Accept },
-                    )?;
-                    accepted.extend((!is_released).then_some(one));
-                }
-                if let Err(violation) =
-                    self.on_delivered((QUEUE, name), &accepted, Progress::Unsure)
-                {
-                    return Ok(Err(violation));
-                }
-                consumer.commit().await?;
-                self.on_delivered((QUEUE, name), &accepted, Progress::Committed)
-                    .expect("they were checked");
-            }
-            let _is_committed = timeout(POLL * 5, consumer.close()).await;
-            Ok::<_, Error>(Ok(()))
-        };
-        match self.troubled(step, timeout(PATIENCE, Box::pin(session()))).await? {
-            Ok(Ok(checked)) => checked?,
-            _ => self.insist("a share group that lacks records", session).await??,
-        }
-        Ok(Ended::Done(()))
-    }
-
     /// The partition of each record that a group has not read.
     fn unread(&self, group: &'static str, name: &str) -> Vec<i32> {
+        self.unread_records(group, name)
+            .iter()
+            .map(|(_, record)| record.place.map_or(-1, |at| at.0))
+            .collect()
+    }
+
+    pub(super) fn unread_records(&self, group: &'static str, name: &str) -> Vec<(Id, Record)> {
         let mut promises = self.promises.borrow_mut();
         let (topic, ending) = (&*promises.topic(name), split(name).1);
         let is_read =
             |id: &Id| topic.groups.get(&(group, ending)).is_some_and(|it| it.contains_key(id));
         let unread = topic.readable(ending).filter(|(id, _)| !is_read(id));
-        unread.map(|(_, it)| it.place.map_or(-1, |at| at.0)).collect()
+        unread.map(|(id, record)| (Id::clone(&id), record.clone())).collect()
     }
 
-    fn on_delivered(
+    pub(super) fn on_delivered(
         &self,
         (group, name): (&'static str, &str),
         read: &[Seen],
