@@ -1,7 +1,7 @@
 //! Brokers as processes: start, measure through `/proc`, stop.
 
 use std::fs::{self, File};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
@@ -75,15 +75,34 @@ impl Broker {
         &mut self,
         mut is_ready: impl FnMut(&mut Connection, &MetadataResponse) -> Outcome<bool>,
     ) -> Outcome<Duration> {
+        // Until it is ready, it refuses connections or returns errors.
+        self.await_until(|address| {
+            probe(address).map_or(Ok(false), |(mut connection, metadata)| {
+                is_ready(&mut connection, &metadata)
+            })
+        })
+    }
+
+    /// Waits until a server of another protocol accepts connections.
+    pub(crate) fn await_listening(&mut self) -> Outcome<Duration> {
+        self.await_until(|address| Ok(TcpStream::connect(address).is_ok()))
+    }
+
+    /// The id of the process.
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.id()
+    }
+
+    fn await_until(
+        &mut self,
+        mut is_ready: impl FnMut(SocketAddr) -> Outcome<bool>,
+    ) -> Outcome<Duration> {
         loop {
             if let Some(status) = self.process.try_wait()? {
                 let output = fs::read_to_string(&self.output)?;
                 return Err(format!("the broker ended with {status}\n{output}").into());
             }
-            // Until it is ready, it refuses connections or returns errors.
-            if let Ok((mut connection, metadata)) = probe(self.address)
-                && is_ready(&mut connection, &metadata)?
-            {
+            if is_ready(self.address)? {
                 return Ok(self.started.elapsed());
             }
             if self.started.elapsed() > READY_WITHIN {

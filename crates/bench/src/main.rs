@@ -18,6 +18,7 @@ mod memory;
 mod million;
 mod options;
 mod plot;
+mod queues;
 mod report;
 mod report_file;
 mod rounds;
@@ -65,6 +66,7 @@ const PARTS: &[(&str, &str, Measure)] = &[
         defaults::limited::measure_cluster,
     ),
     ("features", "Features beside other tools", features::measure),
+    ("queues", "Job queues: workers × jobs at a time", queues::measure),
     ("start", "Start and stop", idle::start),
     ("held", "Partitions and connections: memory and idle CPU", idle::held),
     ("death", "Three nodes with many partitions", cluster::measure_death),
