@@ -3,7 +3,7 @@ import importlib.metadata
 
 from fixtures.check import full
 
-from . import connect, containers, flink, go_clients, group_tools, hostile_frames, java_clients, kafka_tools, kcat_client, logins, metrics, node_clients, old_clients, python_clients, rust_client, schema_registry, security, share_groups, streams, transaction_tools, web_console
+from . import connect, containers, flink, go_clients, group_tools, hostile_frames, java_clients, kafka_tools, kcat_client, logins, metrics, node_clients, old_clients, python_clients, queues, rust_client, schema_registry, security, share_groups, streams, transaction_tools, web_console
 
 # Apache Kafka's broker and tools.
 KAFKA_TOOLS = "4.4.0"
@@ -34,6 +34,7 @@ def all_checks():
         *full(old_clients.checks(OLD_KAFKA_CLIENTS, KAFKA_NODE, NO_KAFKA, PYKAFKA)),
         *java_clients.checks(KAFKA_CLIENTS),
         *share_groups.checks(KAFKA_CLIENTS[-1], FRANZ_GO, CONFLUENT_KAFKA),
+        *queues.checks(KAFKA_CLIENTS[-1], FRANZ_GO, CONFLUENT_KAFKA),
         *streams.checks(KAFKA_TOOLS, KAFKA_CLIENTS[-1]),
         *full(connect.checks(KAFKA_CONNECT, KAFKA_TOOLS)),
         *full(flink.checks(FLINK_CONNECTOR, KAFKA_TOOLS)),

@@ -1,6 +1,7 @@
 // Checks of franz-go. `check BOOTSTRAP TOPIC` logs in over TLS. The mechanism, the account and the CA, or a certificate
 // instead of an account, come from the environment. It sends a record, reads it back in a group, and expects that a wrong password is refused.
 // `check BOOTSTRAP TOPIC share` runs the share consumer, and `check BOOTSTRAP TOPIC read GROUP COUNT` prints records.
+// `check BOOTSTRAP TOPIC worker` is a worker of a queue.
 package main
 
 import (
@@ -27,6 +28,9 @@ func main() {
 	check := run
 	if len(os.Args) > 3 && os.Args[3] == "share" {
 		check = share
+	}
+	if len(os.Args) > 3 && os.Args[3] == "worker" {
+		check = worker
 	}
 	if len(os.Args) > 5 && os.Args[3] == "read" {
 		check = read
