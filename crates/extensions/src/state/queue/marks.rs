@@ -96,6 +96,8 @@ struct Chunk {
     len: usize,
     first: i64,
     tail: Mark,
+    /// Where the bytes of the tail begin.
+    tail_start: usize,
     earliest_ms: i64,
     has_fate: [bool; 3],
 }
@@ -108,6 +110,7 @@ impl Chunk {
             len: 0,
             first: mark.first,
             tail: mark,
+            tail_start: 0,
             earliest_ms: mark.at_ms,
             has_fate,
         };
@@ -116,6 +119,7 @@ impl Chunk {
     }
 
     fn push(&mut self, mark: Mark) {
+        self.tail_start = self.bytes.len();
         mark.write((self.len > 0).then_some(self.tail), &mut self.bytes);
         (self.len, self.tail) = (self.len + 1, mark);
         self.earliest_ms = self.earliest_ms.min(mark.at_ms);
@@ -123,6 +127,19 @@ impl Chunk {
         if self.len == CHUNK_LEN {
             self.bytes.shrink_to_fit();
         }
+    }
+
+    /// Lets the tail take the mark after it.
+    fn extend_tail(&mut self, next: &Mark) {
+        let later_ms = (next.at_ms - self.tail.at_ms).max(0);
+        // Without its predecessor, a mark is read and written as its distances from that one.
+        let mut distances =
+            Mark::read(None, &mut &self.bytes[self.tail_start..]).expect("`push` wrote it");
+        for mark in [&mut distances, &mut self.tail] {
+            (mark.last, mark.at_ms) = (mark.last + next.count(), mark.at_ms.wrapping_add(later_ms));
+        }
+        self.bytes.truncate(self.tail_start);
+        distances.write(None, &mut self.bytes);
     }
 
     fn marks(&self) -> impl Iterator<Item = Mark> {
@@ -207,9 +224,15 @@ impl Marks {
     }
 
     fn replace(&mut self, Mark { first, last, .. }: Mark, new: Option<Mark>) {
-        let is_behind = |tail: Mark| tail.last < first && !new.is_some_and(|new| tail.takes(&new));
-        if self.chunks.last().is_none_or(|chunk| is_behind(chunk.tail)) {
-            return new.into_iter().for_each(|mark| self.push(mark));
+        // Most marks come in order.
+        match (self.chunks.last_mut(), new) {
+            (Some(chunk), _) if first <= chunk.tail.last => {}
+            (Some(chunk), Some(mark)) if chunk.tail.takes(&mark) => {
+                self.sums[mark.fate as usize].1 += mark.count();
+                return chunk.extend_tail(&mark);
+            }
+            (_, Some(mark)) => return self.push(mark),
+            (_, None) => return,
         }
         // With the neighbours, which may join the new mark.
         let mut from = self.chunks.partition_point(|chunk| chunk.tail.last < first - 1);
@@ -263,7 +286,14 @@ impl Marks {
     pub fn encode(&self) -> Vec<u8> {
         let (mut bytes, mut previous) = (Vec::new(), None);
         varint::put_i64(&mut bytes, self.forgotten);
-        self.all().for_each(|mark| mark.write(previous.replace(mark), &mut bytes));
+        for chunk in &self.chunks {
+            // Only the first mark of a chunk has another predecessor here.
+            let mut rest = &chunk.bytes[..];
+            if let Some(head) = Mark::read(None, &mut rest) {
+                head.write(previous.replace(chunk.tail), &mut bytes);
+            }
+            bytes.extend_from_slice(rest);
+        }
         bytes
     }
 
@@ -350,6 +380,20 @@ mod tests {
     }
 
     #[test]
+    fn failures_in_order_extend_the_last_mark() {
+        let failed =
+            |first, last, at_ms| Mark { first, last, fate: Fate::Failed, deliveries: 1, at_ms };
+        let marks = Marks::from_iter([
+            failed(0, 0, 900),
+            failed(5, 5, 10),
+            failed(6, 300, 700),
+            failed(301, 301, 20),
+        ]);
+        assert_eq!(Vec::from_iter(marks.all()), [failed(0, 0, 900), failed(5, 301, 700)]);
+        assert_eq!((marks.ranges(Fate::Failed), marks.records(Fate::Failed)), (2, 298));
+    }
+
+    #[test]
     fn many_chunks_behave_like_a_mark_for_each_offset() {
         let (mut marks, mut each, mut random) = (Marks::default(), BTreeMap::new(), 1_u64);
         let mut below = |end: u64| {
@@ -379,5 +423,6 @@ mod tests {
         let due = waiting.iter().filter(|(_, at_ms)| *at_ms <= 1).count();
         assert_eq!(marks.due(1).map(|mark| mark.count()).sum::<i64>(), due as i64);
         assert!(marks.chunks.len() > 5 && marks.ranges(Fate::Waiting) == marks.all().count());
+        assert_eq!(Marks::decode(&marks.encode()), Some(marks));
     }
 }
