@@ -163,7 +163,7 @@ impl Client {
         Admin::new(Arc::clone(&self.cluster))
     }
 
-    /// What the consumers and the admin calls of this client have done so far. A producer has
+    /// What the admin calls and the consumers of this client have done so far, except share consumers. A producer has
     /// [its own](Producer::metrics).
     #[must_use]
     pub fn metrics(&self) -> Metrics {

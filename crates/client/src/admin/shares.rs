@@ -129,6 +129,9 @@ impl Admin {
 
     /// As [`Self::list_share_group_starts`], with what the group has done beyond each start. That is empty unless all
     /// brokers are Kalda 0.2 or later.
+    ///
+    /// # Errors
+    /// As [`Self::describe_share_group`].
     #[doc(hidden)]
     pub async fn list_share_group_progress(
         &self,
@@ -194,6 +197,9 @@ impl Admin {
     }
 
     /// The same, with what [`Self::list_share_group_progress`] has returned. Older brokers store only the offsets.
+    ///
+    /// # Errors
+    /// As [`Self::alter_share_group_offsets`].
     #[doc(hidden)]
     pub async fn alter_share_group_progress(
         &self,

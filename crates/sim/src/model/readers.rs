@@ -93,7 +93,7 @@ impl Player {
         let is_read =
             |id: &Id| topic.groups.get(&(group, ending)).is_some_and(|it| it.contains_key(id));
         let unread = topic.readable(ending).filter(|(id, _)| !is_read(id));
-        unread.map(|(id, record)| (Id::clone(&id), record.clone())).collect()
+        unread.map(|(id, record)| (id, record.clone())).collect()
     }
 
     pub(super) fn on_delivered(

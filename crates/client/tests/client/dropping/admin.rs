@@ -115,6 +115,8 @@ async fn calls_of_an_admin() {
             list_share_group_offsets("s"),
             list_share_group_starts("s"),
             alter_share_group_offsets("s", &[(partition(), 1)].into()),
+            list_share_group_progress("s"),
+            alter_share_group_progress("s", &[(partition(), (1, Vec::new().into()))].into()),
             delete_share_group_offsets("s", &topics()),
             describe_streams_group("g"),
             create_topic(&NewTopic::new("new", 1), false),
