@@ -80,7 +80,7 @@ pub(crate) fn rules_out(
 ) -> Option<bool> {
     let bytes = record.data(side).filter(|_| !term.path.is_root())?;
     match framed(record, side, bytes) {
-        None => Some(!term.may_match(str::from_utf8(bytes).ok()?)),
+        None => Some(!term.may_match(bytes)),
         // Only the whole text shows whether this is JSON.
         Some(Framed { data: [b'{' | b'[', ..], .. }) => None,
         Some(Framed { id, position, data }) => {
@@ -89,7 +89,7 @@ pub(crate) fn rules_out(
                 data,
                 term.path.first_field()?,
             )?;
-            Some(!term.may_match(&field))
+            term.matches(&field).map(|is_match| !is_match)
         }
     }
 }

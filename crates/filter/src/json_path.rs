@@ -56,7 +56,7 @@ impl JsonPath {
     }
 
     /// False only if [`Self::any`] is not true. It is much quicker.
-    pub(crate) fn may_pass(&self, json: &str, test: &dyn Fn(&Json<'_>) -> bool) -> bool {
+    pub(crate) fn may_pass(&self, json: &[u8], test: &dyn Fn(&Json<'_>) -> bool) -> bool {
         self.sieve.as_ref().is_none_or(|sieve| sieve.may_pass(json, test))
     }
 }

@@ -3,9 +3,11 @@
 //! The term decides the type: `7` is a number, and `"7"` is a text. Rights can depend on the difference.
 
 use kalda_json::{Decimal, Json, Value};
+use regex::bytes::Regex;
 
 use crate::Word;
 use crate::json_path::JsonPath;
+use crate::term::in_any_case;
 
 /// A path, and what a value there must be.
 #[derive(Clone, Debug)]
@@ -22,7 +24,9 @@ enum Wanted {
     /// `true`, `false`, `null`, an array or an object.
     Json(Value),
     /// What follows `~` without quotation marks. It can also be a part of a number or of an array.
-    Part(String),
+    Part(Regex),
+    /// What follows `~` in quotation marks.
+    PartOfText(Regex),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -69,8 +73,8 @@ impl JsonTerm {
         let found = COMPARISONS.iter().find(|(sign, _)| bare.starts_with(sign));
         let &(sign, comparison) = found.ok_or_else(|| format!("{rest} has no operator"))?;
         let wanted = match (&rest[sign.len()..], comparison, quoted_at) {
-            (text, Comparison::Contains, Some(_)) => Wanted::Text(text.to_lowercase()),
-            (text, Comparison::Contains, None) => Wanted::Part(text.to_lowercase()),
+            (text, Comparison::Contains, Some(_)) => Wanted::PartOfText(in_any_case(text)?),
+            (text, Comparison::Contains, None) => Wanted::Part(in_any_case(text)?),
             (text, _, Some(_)) => Wanted::Text(text.to_owned()),
             (text, _, None) => Wanted::of_bare(text),
         };
@@ -88,7 +92,7 @@ impl JsonTerm {
     }
 
     /// False only if [`Self::matches`] is not true.
-    pub(crate) fn may_match(&self, json: &str) -> bool {
+    pub(crate) fn may_match(&self, json: &[u8]) -> bool {
         self.path.may_pass(json, &|found| self.comparison.applies(found, &self.wanted))
     }
 }
@@ -109,11 +113,13 @@ impl Comparison {
     fn applies(self, found: &Json<'_>, wanted: &Wanted) -> bool {
         let order = match (self, wanted, found) {
             (Self::Exists, ..) => return true,
-            (Self::Contains, Wanted::Text(part) | Wanted::Part(part), Json::String(text)) => {
-                return text.to_lowercase().contains(part);
+            (_, Wanted::PartOfText(part) | Wanted::Part(part), Json::String(text)) => {
+                return part.is_match(text.as_bytes());
             }
-            (_, Wanted::Part(part), _) => return found.to_string().to_lowercase().contains(part),
-            (_, Wanted::Number(wanted), Json::Number(found)) => found.decimal().cmp(wanted),
+            (_, Wanted::Part(part), _) => return part.is_match(found.to_string().as_bytes()),
+            (_, Wanted::Number(wanted), Json::Number(found)) => {
+                wanted.order_of(found.as_str()).expect("the parser has checked the number")
+            }
             (_, Wanted::Number(_), _) => return false,
             (_, Wanted::Text(wanted), Json::String(found)) => (**found).cmp(wanted),
             (_, Wanted::Json(wanted), _) if *wanted == Value::from(found.clone()) => {

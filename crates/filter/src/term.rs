@@ -2,7 +2,6 @@
 
 use kalda_json::Decimal;
 use kalda_schemas::Side;
-use memchr::memmem::Finder;
 use regex::bytes::{Regex, RegexBuilder};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -35,14 +34,13 @@ pub(crate) enum Text {
     Equals(Named),
     Begins(String),
     /// In any case.
-    Contains(String, Part),
+    Contains(String, Regex),
 }
 
-#[derive(Clone, Debug)]
-pub(crate) enum Part {
-    /// In lower case. Searching a copy in lower case is several times as fast as a regular expression.
-    Ascii(Box<Finder<'static>>),
-    Unicode(Regex),
+/// Finds a text in any case.
+pub(crate) fn in_any_case(text: &str) -> Result<Regex, String> {
+    let regex = RegexBuilder::new(&regex::escape(text)).case_insensitive(true).build();
+    regex.map_err(|error| error.to_string())
 }
 
 impl Term {
@@ -127,13 +125,7 @@ impl Text {
     }
 
     fn containing(text: &str) -> Result<Self, String> {
-        let part = if text.is_ascii() {
-            Part::Ascii(Box::new(Finder::new(&text.to_ascii_lowercase()).into_owned()))
-        } else {
-            let regex = RegexBuilder::new(&regex::escape(text)).case_insensitive(true).build();
-            Part::Unicode(regex.map_err(|error| error.to_string())?)
-        };
-        Ok(Self::Contains(text.to_owned(), part))
+        Ok(Self::Contains(text.to_owned(), in_any_case(text)?))
     }
 
     pub(crate) fn matches(&self, bytes: &[u8]) -> bool {
@@ -141,10 +133,7 @@ impl Text {
             Self::Any => true,
             Self::Equals(named) => named.text().is_some_and(|text| bytes == text.as_bytes()),
             Self::Begins(text) => bytes.starts_with(text.as_bytes()),
-            Self::Contains(_, part) => match part {
-                Part::Ascii(finder) => finder.find(&bytes.to_ascii_lowercase()).is_some(),
-                Part::Unicode(regex) => regex.is_match(bytes),
-            },
+            Self::Contains(_, regex) => regex.is_match(bytes),
         }
     }
 

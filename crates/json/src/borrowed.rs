@@ -1,32 +1,19 @@
 //! JSON that borrows its names, strings and numbers. Only its arrays and objects take memory.
 
 use std::borrow::Cow;
-use std::fmt::{self, Write as _};
-use std::str::FromStr;
 
 use indexmap::IndexMap;
 
+use crate::tree::{Properties, Tree};
 use crate::{Number, Value};
 
 /// In a smaller object, comparing all names is quicker than hashing one.
 const INDEXED_FROM: usize = 32;
+/// Most objects have no more properties, and so need one allocation.
+const USUAL_PROPERTIES: usize = 8;
 
-/// Any JSON. Its methods mean the same as those of [`Value`].
-#[derive(Clone, Debug)]
-pub enum Json<'a> {
-    /// `null`.
-    Null,
-    /// `true` or `false`.
-    Bool(bool),
-    /// A number with all its digits.
-    Number(Number<Cow<'a, str>>),
-    /// A text.
-    String(Cow<'a, str>),
-    /// An array.
-    Array(Vec<Self>),
-    /// An object.
-    Object(Object<'a>),
-}
+/// Any JSON, with the texts of its input.
+pub type Json<'a> = Tree<Cow<'a, str>, Object<'a>>;
 
 /// The properties of an object, in their order. A repeated name has its first position and its last value.
 #[derive(Clone, Debug, Default)]
@@ -44,120 +31,75 @@ impl<'a> Object<'a> {
         self.position(name).map(|at| &self.properties[at].1)
     }
 
+    /// The same for a caller that expects the property at a position. Most data has the order of its schema.
+    #[must_use]
+    #[inline]
+    pub fn get_at(&self, expected: usize, name: &str) -> Option<&Json<'a>> {
+        match self.properties.get(expected) {
+            Some((own, value)) if is_same(own, name) => Some(value),
+            _ => self.get(name),
+        }
+    }
+
     /// The names and the values.
     #[inline]
     pub fn properties(&self) -> impl ExactSizeIterator<Item = (&str, &Json<'a>)> {
         self.properties.iter().map(|(name, value)| (&**name, value))
     }
 
-    pub(crate) fn insert(&mut self, name: Cow<'a, str>, value: Json<'a>) {
+    /// The place for the value of a property.
+    #[inline]
+    pub(crate) fn entry(&mut self, name: Cow<'a, str>) -> &mut Json<'a> {
         if let Some(at) = self.position(&name) {
-            self.properties[at].1 = value;
-            return;
+            return &mut self.properties[at].1;
         }
-        if self.properties.len() == INDEXED_FROM {
-            let names = self.properties.iter().map(|(name, _)| name.clone());
-            self.index = Some(Box::new(names.zip(0..).collect()));
+        match self.properties.len() {
+            0 => self.properties = Vec::with_capacity(USUAL_PROPERTIES),
+            INDEXED_FROM.. => self.add_to_index(name.clone()),
+            _ => {}
         }
-        if let Some(index) = &mut self.index {
-            index.insert(name.clone(), self.properties.len());
-        }
-        self.properties.push((name, value));
+        &mut self.properties.push_mut((name, Json::Null)).1
+    }
+
+    #[cold]
+    fn add_to_index(&mut self, name: Cow<'a, str>) {
+        let names = self.properties.iter().map(|(name, _)| name.clone());
+        let index = self.index.get_or_insert_with(|| Box::new(names.zip(0..).collect()));
+        index.insert(name, self.properties.len());
     }
 
     #[inline]
     fn position(&self, name: &str) -> Option<usize> {
         match &self.index {
             Some(index) => index.get(name).copied(),
-            None => self.properties.iter().position(|(own, _)| own == name),
+            None => self.properties.iter().position(|(own, _)| is_same(own, name)),
         }
+    }
+}
+
+/// Names are short, so that a call of `memcmp` costs more than this loop.
+#[inline]
+fn is_same(one: &str, other: &str) -> bool {
+    one.len() == other.len() && one.bytes().zip(other.bytes()).all(|(own, theirs)| own == theirs)
+}
+
+impl<'a> Properties for Object<'a> {
+    type Value = Json<'a>;
+
+    fn value_of(&self, name: &str) -> Option<&Json<'a>> {
+        self.get(name)
+    }
+
+    fn pairs(&self) -> impl Iterator<Item = (&str, &Json<'a>)> {
+        self.properties()
     }
 }
 
 impl<'a> FromIterator<(&'a str, Json<'a>)> for Object<'a> {
     fn from_iter<T: IntoIterator<Item = (&'a str, Json<'a>)>>(properties: T) -> Self {
         let mut all = Self::default();
-        properties.into_iter().for_each(|(name, value)| all.insert(name.into(), value));
+        properties.into_iter().for_each(|(name, value)| *all.entry(name.into()) = value);
         all
-    }
-}
-
-impl<'a> Json<'a> {
-    /// The number, if it is one.
-    #[must_use]
-    pub fn as_number(&self) -> Option<&Number<Cow<'a, str>>> {
-        if let Self::Number(number) = self { Some(number) } else { None }
-    }
-
-    /// The text, if it is one.
-    #[must_use]
-    #[inline]
-    pub fn as_str(&self) -> Option<&str> {
-        if let Self::String(text) = self { Some(text) } else { None }
-    }
-
-    /// The properties of an object.
-    #[must_use]
-    pub fn as_object(&self) -> Option<&Object<'a>> {
-        if let Self::Object(all) = self { Some(all) } else { None }
-    }
-
-    /// A property of an object.
-    #[must_use]
-    pub fn get(&self, name: &str) -> Option<&Self> {
-        self.as_object()?.get(name)
-    }
-
-    /// A number as the type `T`.
-    #[must_use]
-    pub fn to<T: FromStr>(&self) -> Option<T> {
-        self.as_number()?.as_str().parse().ok()
-    }
-
-    /// Whether it is `null`.
-    #[must_use]
-    pub fn is_null(&self) -> bool {
-        matches!(self, Self::Null)
-    }
-}
-
-/// Without white space.
-impl fmt::Display for Json<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let quoted = |text: &str| serde_json::to_string(text).map_err(|_| fmt::Error);
-        let comma = |at| if at == 0 { "" } else { "," };
-        match self {
-            Self::Null => f.write_str("null"),
-            Self::Bool(flag) => write!(f, "{flag}"),
-            Self::Number(number) => f.write_str(number.as_str()),
-            Self::String(text) => f.write_str(&quoted(text)?),
-            Self::Array(all) => {
-                f.write_char('[')?;
-                for (at, value) in all.iter().enumerate() {
-                    write!(f, "{}{value}", comma(at))?;
-                }
-                f.write_char(']')
-            }
-            Self::Object(all) => {
-                f.write_char('{')?;
-                for (at, (name, value)) in all.properties().enumerate() {
-                    write!(f, "{}{}:{value}", comma(at), quoted(name)?)?;
-                }
-                f.write_char('}')
-            }
-        }
-    }
-}
-
-impl From<i64> for Json<'_> {
-    fn from(number: i64) -> Self {
-        Self::Number(Number(number.to_string().into()))
-    }
-}
-
-impl<'a> From<&'a str> for Json<'a> {
-    fn from(text: &'a str) -> Self {
-        Self::String(text.into())
     }
 }
 

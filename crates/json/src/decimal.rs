@@ -10,34 +10,90 @@ pub struct Decimal {
     is_negative: bool,
     /// The power of ten of the last digit.
     exponent: i64,
-    /// From 0 to 9, without zeros at both ends.
-    digits: Vec<u8>,
+    /// Without zeros at both ends.
+    digits: String,
+}
+
+/// The value of a number within its text.
+struct Written<'a> {
+    is_negative: bool,
+    /// The power of ten of the last digit.
+    exponent: i64,
+    /// The digits before and behind the point, without zeros at both ends.
+    digits: [&'a str; 2],
+}
+
+/// The text before and behind the `e`.
+#[inline]
+pub(crate) fn split_exponent(text: &str) -> Option<(&str, &str)> {
+    let at = text.bytes().position(|byte| matches!(byte, b'e' | b'E'))?;
+    Some((&text[..at], &text[at + 1..]))
+}
+
+impl<'a> Written<'a> {
+    fn parse(text: &'a str) -> Option<Self> {
+        let (is_negative, text) = match text.strip_prefix('-') {
+            Some(rest) => (true, rest),
+            None => (false, text.strip_prefix('+').unwrap_or(text)),
+        };
+        let (number, exponent) = match split_exponent(text) {
+            Some((number, exponent)) => (number, exponent.parse::<i32>().ok()?),
+            None => (text, 0),
+        };
+        let (whole, rest) = number.split_at(number.bytes().take_while(u8::is_ascii_digit).count());
+        let part = if rest.is_empty() { rest } else { rest.strip_prefix('.')? };
+        if whole.len() + part.len() == 0 || !part.bytes().all(|byte| byte.is_ascii_digit()) {
+            return None;
+        }
+        let (whole, part) = (whole.trim_start_matches('0'), part.trim_end_matches('0'));
+        let digits = [
+            if part.is_empty() { whole.trim_end_matches('0') } else { whole },
+            if whole.is_empty() { part.trim_start_matches('0') } else { part },
+        ];
+        let exponent =
+            i64::from(exponent) + (whole.len() - digits[0].len()) as i64 - part.len() as i64;
+        Some(match digits {
+            ["", ""] => Self { is_negative: false, exponent: 0, digits },
+            _ => Self { is_negative, exponent, digits },
+        })
+    }
+
+    fn digits(&self) -> impl Iterator<Item = u8> {
+        self.digits[0].bytes().chain(self.digits[1].bytes())
+    }
+
+    fn sign(&self) -> i128 {
+        if self.is_negative { -1 } else { self.digits().next().is_some().into() }
+    }
+
+    fn order(&self, other: &Written<'_>) -> Ordering {
+        let first_power =
+            |of: &Written<'_>| of.exponent + (of.digits[0].len() + of.digits[1].len()) as i64;
+        let size = || {
+            first_power(self)
+                .cmp(&first_power(other))
+                .then_with(|| self.digits().cmp(other.digits()))
+        };
+        match (self.sign(), other.sign()) {
+            (-1, -1) => size().reverse(),
+            (1, 1) => size(),
+            (own, theirs) => own.cmp(&theirs),
+        }
+    }
 }
 
 impl Decimal {
     /// Reads a number as JSON writes it. Also accepts `+1`, `01`, `.1` and `1.`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let (is_negative, text) = match text.strip_prefix('-') {
-            Some(rest) => (true, rest),
-            None => (false, text.strip_prefix('+').unwrap_or(text)),
-        };
-        let (number, exponent) = match text.split_once(['e', 'E']) {
-            Some((number, exponent)) => (number, exponent.parse::<i32>().ok()?),
-            None => (text, 0),
-        };
-        let (whole, part) = number.split_once('.').unwrap_or((number, ""));
-        let all = whole.bytes().chain(part.bytes());
-        if whole.len() + part.len() == 0 || !all.clone().all(|it| it.is_ascii_digit()) {
-            return None;
-        }
-        let mut digits: Vec<_> = all.map(|it| it - b'0').skip_while(|it| *it == 0).collect();
-        let Some(last) = digits.iter().rposition(|it| *it != 0) else {
-            return Some(Self { is_negative: false, exponent: 0, digits });
-        };
-        let exponent = i64::from(exponent) - part.len() as i64 + (digits.len() - 1 - last) as i64;
-        digits.truncate(last + 1);
-        Some(Self { is_negative, exponent, digits })
+        let Written { is_negative, exponent, digits } = Written::parse(text)?;
+        Some(Self { is_negative, exponent, digits: digits.concat() })
+    }
+
+    /// How the number in a text compares with this one. It takes no memory, because a search calls it for each record.
+    #[must_use]
+    pub fn order_of(&self, text: &str) -> Option<Ordering> {
+        Some(Written::parse(text)?.order(&self.written()))
     }
 
     /// Whether it has no fraction.
@@ -49,7 +105,7 @@ impl Decimal {
     /// Whether it is above zero.
     #[must_use]
     pub fn is_positive(&self) -> bool {
-        self.sign() > 0
+        self.written().sign() > 0
     }
 
     /// The number times 10^`places`. `None` if that has a fraction or is too large.
@@ -59,7 +115,7 @@ impl Decimal {
             return Some(0);
         }
         let factor = 10_i128.checked_pow((self.exponent + i64::from(places)).try_into().ok()?)?;
-        self.coefficient()?.checked_mul(factor * self.sign())
+        self.coefficient()?.checked_mul(factor * self.written().sign())
     }
 
     /// Whether the division leaves no rest. `None` if the divisor is zero or has more than 37 digits.
@@ -70,32 +126,27 @@ impl Decimal {
             return Some(self.digits.is_empty());
         };
         // Zeros only cancel the factors 2 and 5, of which the divisor has fewer than 128.
-        let all = self.digits.iter().chain(std::iter::repeat_n(&0, zeros.min(128)));
-        Some(all.fold(0, |rest, digit| (rest * 10 + i128::from(*digit)) % by) == 0)
+        let all = self.digits.bytes().chain(std::iter::repeat_n(b'0', zeros.min(128)));
+        Some(all.fold(0, |rest, digit| (rest * 10 + i128::from(digit - b'0')) % by) == 0)
     }
 
     fn coefficient(&self) -> Option<i128> {
-        let append = |sum: i128, digit: &u8| sum.checked_mul(10)?.checked_add((*digit).into());
-        self.digits.iter().try_fold(0, append)
+        let append = |sum: i128, digit: u8| sum.checked_mul(10)?.checked_add((digit - b'0').into());
+        self.digits.bytes().try_fold(0, append)
     }
 
-    fn sign(&self) -> i128 {
-        if self.is_negative { -1 } else { (!self.digits.is_empty()).into() }
-    }
-
-    /// What decides between two numbers of the same sign.
-    fn size(&self) -> (i64, &[u8]) {
-        (self.exponent + self.digits.len() as i64, &self.digits)
+    fn written(&self) -> Written<'_> {
+        Written {
+            is_negative: self.is_negative,
+            exponent: self.exponent,
+            digits: [&self.digits, ""],
+        }
     }
 }
 
 impl Ord for Decimal {
     fn cmp(&self, other: &Self) -> Ordering {
-        match (self.sign(), other.sign()) {
-            (-1, -1) => other.size().cmp(&self.size()),
-            (1, 1) => self.size().cmp(&other.size()),
-            (one, other) => one.cmp(&other),
-        }
+        self.written().order(&other.written())
     }
 }
 
@@ -108,7 +159,7 @@ impl PartialOrd for Decimal {
 /// One text for each value. Only very large and very small numbers have an exponent.
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let digits: String = self.digits.iter().map(|it| char::from(b'0' + it)).collect();
+        let digits = &self.digits;
         let minus = if self.is_negative { "-" } else { "" };
         let places = self.exponent.unsigned_abs() as usize;
         match self.exponent {
@@ -129,7 +180,10 @@ mod tests {
     use super::*;
 
     fn compare(one: &str, other: &str) -> Option<Ordering> {
-        Some(Decimal::parse(one)?.cmp(&Decimal::parse(other)?))
+        let other = Decimal::parse(other)?;
+        let order = Decimal::parse(one).map(|one| one.cmp(&other));
+        assert_eq!(other.order_of(one), order);
+        order
     }
 
     #[test]
@@ -141,6 +195,9 @@ mod tests {
             ("12.50", "12.5", Ordering::Equal),
             ("1.25e1", "12.5", Ordering::Equal),
             ("0.0", "-0", Ordering::Equal),
+            ("0100.00", "1e2", Ordering::Equal),
+            ("0.0120", "1.2e-2", Ordering::Equal),
+            ("100.5", "1005e-1", Ordering::Equal),
             ("100", "99", Ordering::Greater),
             ("0.01", "0.1", Ordering::Less),
             ("-1", "0", Ordering::Less),

@@ -8,6 +8,7 @@ mod decimal;
 mod number;
 mod parse;
 mod sieve;
+mod tree;
 mod value;
 
 #[cfg(test)]
@@ -16,6 +17,7 @@ mod tests;
 pub use borrowed::{Json, Object};
 pub use decimal::Decimal;
 pub use number::{Number, Spelling, has_doubles, respell};
-pub use parse::{Error, Step, any_at, borrow, is_valid, parse};
+pub use parse::{Error, Part, Step, any_at, borrow, is_valid, parse, parts};
 pub use sieve::Sieve;
+pub use tree::{Properties, Tree};
 pub use value::{Map, Value};

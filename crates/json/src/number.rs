@@ -4,18 +4,19 @@ use std::fmt;
 use std::ops::Range;
 
 use crate::Decimal;
+use crate::decimal::split_exponent;
 
 /// A number as it was written. Numbers with the same value are equal.
 ///
 /// Its text has the syntax of JSON, and a [valid exponent](has_valid_exponent).
 #[derive(Clone, Debug)]
-pub struct Number<T = Box<str>>(pub(crate) T);
+pub struct Number<T = String>(pub(crate) T);
 
 /// Whether the exponent, if there is one, fits into 32 bits.
 #[inline]
 pub(crate) fn has_valid_exponent(digits: &str) -> bool {
     digits.len() < "1e2147483648".len()
-        || digits.split_once(['e', 'E']).is_none_or(|(_, exponent)| exponent.parse::<i32>().is_ok())
+        || split_exponent(digits).is_none_or(|(_, exponent)| exponent.parse::<i32>().is_ok())
 }
 
 impl<T: AsRef<str>> Number<T> {
@@ -38,13 +39,13 @@ impl<T: AsRef<str>> Number<T> {
     }
 }
 
-impl PartialEq for Number {
+impl<T: AsRef<str>> PartialEq for Number<T> {
     fn eq(&self, other: &Self) -> bool {
-        self.0 == other.0 || self.decimal() == other.decimal()
+        self.as_str() == other.as_str() || self.decimal() == other.decimal()
     }
 }
 
-impl Eq for Number {}
+impl<T: AsRef<str>> Eq for Number<T> {}
 
 impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -16,6 +16,7 @@ const DEPTH_END: usize = 128;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Error {
     text: String,
+    column: usize,
     is_too_deep: bool,
 }
 
@@ -28,6 +29,17 @@ pub enum Step {
     Index(usize),
     /// Any element or property.
     Any,
+}
+
+/// A value directly within an object or an array.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Part<'a> {
+    /// That of a property.
+    pub name: Option<Cow<'a, str>>,
+    /// The value as it is written.
+    pub json: &'a str,
+    /// The text of a string.
+    pub string: Option<Cow<'a, str>>,
 }
 
 /// Reads one value.
@@ -46,12 +58,32 @@ pub fn borrow(text: &str) -> Result<Json<'_>, Error> {
     read(text, |parser, first| parser.value(first, 0))
 }
 
-/// The number, string, flag or null with which the text begins.
-pub(crate) fn first_scalar(text: &str) -> Option<Json<'_>> {
-    let mut parser = Parser(Jiter::new(text.as_bytes()), text);
-    let first =
-        parser.0.peek().ok().filter(|first| !matches!(*first, Peek::Array | Peek::Object))?;
-    parser.value(first, 0).ok()
+/// The properties of an object, also those with a repeated name, or the elements of an array. Other values have no parts.
+///
+/// # Errors
+/// As [`parse`].
+pub fn parts(text: &str) -> Result<Vec<Part<'_>>, Error> {
+    let mut all = Vec::new();
+    read(text, |parser, first| match first {
+        Peek::Object => parser.properties(
+            0,
+            |name| lend(text, name),
+            |parser, name, first| parser.part(Some(name), first).map(|part| all.push(part)),
+        ),
+        Peek::Array => {
+            parser.elements(0, |parser, first| parser.part(None, first).map(|part| all.push(part)))
+        }
+        _ => parser.skip(first, 0),
+    })
+    .map(|()| all)
+}
+
+/// The number, string, flag or null with which the bytes begin. What follows it need not be UTF-8.
+pub(crate) fn first_scalar(bytes: &[u8]) -> Option<Json<'_>> {
+    let mut reader = Jiter::new(bytes);
+    let first = reader.peek().ok().filter(|first| !matches!(*first, Peek::Array | Peek::Object))?;
+    reader.known_skip(first).ok()?;
+    borrow(str::from_utf8(reader.slice_to_current(0)).ok()?).ok()
 }
 
 /// Whether [`parse`] accepts the text. It builds nothing.
@@ -76,6 +108,7 @@ fn read<'a, T>(
     let read = parser.0.peek().and_then(|first| whole(&mut parser, first));
     read.and_then(|value| parser.0.finish().map(|()| value)).map_err(|error| Error {
         text: error.description(&parser.0),
+        column: parser.0.error_position(error.index).column,
         is_too_deep: error.error_type
             == JiterErrorType::JsonError(JsonErrorType::RecursionLimitExceeded),
     })
@@ -96,31 +129,52 @@ fn lend<'a>(text: &'a str, string: &str) -> Cow<'a, str> {
 
 impl<'a> Parser<'a> {
     fn value(&mut self, first: Peek, depth: usize) -> Parsed<Json<'a>> {
+        let mut value = Json::Null;
+        self.fill(&mut value, first, depth).map(|()| value)
+    }
+
+    /// Builds the value in its place, which saves copying it at each level.
+    #[inline(always)]
+    fn fill(&mut self, place: &mut Json<'a>, first: Peek, depth: usize) -> Parsed<()> {
         let text = self.1;
-        Ok(match first {
+        *place = match first {
             Peek::Null => self.0.known_null().map(|()| Json::Null)?,
             Peek::True | Peek::False => Json::Bool(self.0.known_bool(first)?),
             Peek::String => Json::String(lend(text, self.0.known_str()?)),
-            Peek::Array => {
-                let mut all = Vec::new();
-                self.elements(depth, |parser, first| {
-                    parser.value(first, depth + 1).map(|one| all.push(one))
-                })?;
-                Json::Array(all)
-            }
-            Peek::Object => {
-                let mut all = Object::default();
-                self.properties(
-                    depth,
-                    |name| lend(text, name),
-                    |parser, name, first| {
-                        parser.value(first, depth + 1).map(|one| all.insert(name, one))
-                    },
-                )?;
-                Json::Object(all)
-            }
+            Peek::Array => return self.fill_array(place, depth),
+            Peek::Object => return self.fill_object(place, depth),
             _ => Json::Number(Number(self.number(first)?.into())),
-        })
+        };
+        Ok(())
+    }
+
+    fn fill_array(&mut self, place: &mut Json<'a>, depth: usize) -> Parsed<()> {
+        let mut all = Vec::new();
+        self.elements(depth, |parser, first| {
+            parser.fill(all.push_mut(Json::Null), first, depth + 1)
+        })?;
+        *place = Json::Array(all);
+        Ok(())
+    }
+
+    fn fill_object(&mut self, place: &mut Json<'a>, depth: usize) -> Parsed<()> {
+        let (text, mut all) = (self.1, Object::default());
+        self.properties(
+            depth,
+            |name| lend(text, name),
+            |parser, name, first| parser.fill(all.entry(name), first, depth + 1),
+        )?;
+        *place = Json::Object(all);
+        Ok(())
+    }
+
+    fn part(&mut self, name: Option<Cow<'a, str>>, first: Peek) -> Parsed<Part<'a>> {
+        let (text, start) = (self.1, self.0.current_index());
+        let string = match first {
+            Peek::String => Some(lend(text, self.0.known_str()?)),
+            _ => self.skip(first, 1).map(|()| None)?,
+        };
+        Ok(Part { name, json: &text[start..self.0.current_index()], string })
     }
 
     fn skip(&mut self, first: Peek, depth: usize) -> Parsed<()> {
@@ -220,6 +274,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
+    #[inline]
     fn enter(&self, depth: usize) -> Parsed<()> {
         if depth + 1 < DEPTH_END {
             Ok(())
@@ -228,6 +283,7 @@ impl<'a> Parser<'a> {
         }
     }
 
+    #[inline]
     fn number(&mut self, first: Peek) -> Parsed<&'a str> {
         let at = self.0.current_index();
         let digits = &self.1[at..at + self.0.known_number_bytes(first)?.len()];
@@ -239,11 +295,18 @@ impl<'a> Parser<'a> {
     }
 }
 
+#[cold]
 fn failure(kind: JsonErrorType, index: usize) -> JiterError {
     JiterError { error_type: JiterErrorType::JsonError(kind), index }
 }
 
 impl Error {
+    /// Where in its line the mistake is, from 1.
+    #[must_use]
+    pub fn column(&self) -> usize {
+        self.column
+    }
+
     /// Whether the text has too many levels.
     #[must_use]
     pub fn is_too_deep(&self) -> bool {

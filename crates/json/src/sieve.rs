@@ -25,14 +25,14 @@ impl Sieve {
         (is_plain && name.needle().len() > 2).then(|| Self { name, escape: Finder::new(br"\u") })
     }
 
-    /// Whether a value at the path may pass the `test`.
+    /// Whether a value at the path may pass the `test`. It does not check that the text is UTF-8.
     #[must_use]
-    pub fn may_pass(&self, text: &str, test: &dyn Fn(&Json<'_>) -> bool) -> bool {
-        let mut ends = self.name.find_iter(text.as_bytes()).map(|at| at + self.name.needle().len());
+    pub fn may_pass(&self, text: &[u8], test: &dyn Fn(&Json<'_>) -> bool) -> bool {
+        let mut ends = self.name.find_iter(text).map(|at| at + self.name.needle().len());
         let may_pass = |end: usize| {
-            let value = text[end..].trim_ascii_start().strip_prefix(':');
+            let value = text[end..].trim_ascii_start().strip_prefix(b":");
             value.is_some_and(|value| first_scalar(value).is_none_or(|value| test(&value)))
         };
-        ends.any(may_pass) || self.escape.find(text.as_bytes()).is_some()
+        ends.any(may_pass) || self.escape.find(text).is_some()
     }
 }

@@ -104,6 +104,20 @@ fn plain_any(steps: &[Step], value: &Value, test: &dyn Fn(&Value) -> bool) -> bo
     }
 }
 
+/// The tree that [`crate::parts`] describes.
+fn from_parts(text: &str) -> Option<Value> {
+    let parts = crate::parts(text).ok()?.into_iter().map(|part| {
+        let value = plain(part.json).unwrap();
+        assert_eq!(value.as_str(), part.string.as_deref());
+        (part.name.unwrap_or_default().into_owned(), value)
+    });
+    match text.as_bytes()[0] {
+        b'{' => Some(parts.collect::<Map>().into()),
+        b'[' => Some(parts.map(|(_, value)| value).collect()),
+        _ => parse(text).ok(),
+    }
+}
+
 /// Mostly JSON, with repeated names, escapes, long numbers and some mistakes.
 fn document() -> impl Strategy<Value = String> {
     let leaf = prop_oneof![
@@ -138,8 +152,9 @@ fn the_nesting_has_one_limit() {
                 parse(&text).is_ok(),
                 is_valid(&text),
                 any_at(&text, &[Step::Any], &|_| true).is_ok(),
+                crate::parts(&text).is_ok(),
             ];
-            assert_eq!(verdicts, [plain(&text).is_ok(); 3], "{depth}");
+            assert_eq!(verdicts, [plain(&text).is_ok(); 4], "{depth}");
         }
     }
 }
@@ -152,12 +167,13 @@ proptest! {
         let tree = plain(&text).ok();
         prop_assert_eq!(parse(&text).ok().map(|value| value.to_string()), tree.as_ref().map(Value::to_string));
         prop_assert_eq!(is_valid(&text), tree.is_some());
+        prop_assert_eq!(from_parts(&text), tree.clone());
         let one = Value::from(1);
         for test in [&(|value: &Value| *value == one) as &dyn Fn(&Value) -> bool, &|value| *value == "a", &|_| true] {
             let passes = tree.as_ref().map(|tree| plain_any(&steps, tree, test));
             let test = &|json: &Json<'_>| test(&json.clone().into());
             prop_assert_eq!(any_at(&text, &steps, test).ok(), passes);
-            prop_assert!(passes != Some(true) || Sieve::of(&steps).is_none_or(|sieve| sieve.may_pass(&text, test)));
+            prop_assert!(passes != Some(true) || Sieve::of(&steps).is_none_or(|sieve| sieve.may_pass(text.as_bytes(), test)));
         }
     }
 }
@@ -173,7 +189,7 @@ fn a_repeated_name_counts_once_in_a_large_object() {
 fn the_sieve_rules_out_a_text_without_a_fitting_value() {
     let sieve = Sieve::of(&[Step::Field("a".to_owned())]).unwrap();
     let texts = [r#"{"a" : 1}"#, r#"{"\u0061":1}"#, r#"{"a":2,"b":1}"#, r#"["a",1]"#];
-    let verdicts = texts.map(|text| sieve.may_pass(text, &|json| json.to() == Some(1)));
+    let verdicts = texts.map(|text| sieve.may_pass(text.as_bytes(), &|json| json.to() == Some(1)));
     assert_eq!(verdicts, [true, true, false, false]);
 }
 

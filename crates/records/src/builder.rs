@@ -324,6 +324,7 @@ pub fn with_producer(batch: &[u8], producer: Producer) -> Bytes {
     Bytes::from(bytes)
 }
 
+#[inline]
 fn body_len(
     timestamp_delta: i64,
     offset_delta: i32,
@@ -343,10 +344,12 @@ fn body_len(
         + of_headers
 }
 
+#[inline]
 fn nullable_len(bytes: Option<&[u8]>) -> usize {
     bytes.map_or(1, |bytes| varint::len_i32(bytes.len() as i32) + bytes.len())
 }
 
+#[inline]
 fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     match bytes {
         None => varint::put_i32(out, -1),

@@ -177,6 +177,7 @@ fn read_header<'a>(rest: &mut &'a [u8]) -> Result<RecordHeader<'a>, MalformedRec
     Ok(RecordHeader { key, value: take_nullable(rest)? })
 }
 
+#[inline(always)]
 fn take<'a>(rest: &mut &'a [u8], len: i32) -> Result<&'a [u8], MalformedRecord> {
     let len = usize::try_from(len).map_err(|_| MalformedRecord)?;
     let (taken, after) = rest.split_at_checked(len).ok_or(MalformedRecord)?;
@@ -184,6 +185,7 @@ fn take<'a>(rest: &mut &'a [u8], len: i32) -> Result<&'a [u8], MalformedRecord> 
     Ok(taken)
 }
 
+#[inline(always)]
 fn take_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, MalformedRecord> {
     match take_i32(rest)? {
         -1 => Ok(None),
@@ -191,16 +193,19 @@ fn take_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, MalformedR
     }
 }
 
+#[inline(always)]
 fn take_byte(rest: &mut &[u8]) -> Result<u8, MalformedRecord> {
     let (first, after) = rest.split_first().ok_or(MalformedRecord)?;
     *rest = after;
     Ok(*first)
 }
 
+#[inline(always)]
 fn take_i32(rest: &mut &[u8]) -> Result<i32, MalformedRecord> {
     varint::read_i32(|| take_byte(rest))?.ok_or(MalformedRecord)
 }
 
+#[inline(always)]
 fn take_i64(rest: &mut &[u8]) -> Result<i64, MalformedRecord> {
     varint::read_i64(|| take_byte(rest))?.ok_or(MalformedRecord)
 }

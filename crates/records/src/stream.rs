@@ -76,6 +76,7 @@ impl<'a> RecordStream<'a> {
     ///
     /// # Errors
     /// See [`UnreadableBatch`].
+    #[inline]
     pub fn read(&mut self) -> Result<Option<RecordView<'_>>, UnreadableBatch> {
         let record = match &mut self.0 {
             Source::Plain(records) => records.next(),

@@ -32,7 +32,7 @@ pub(crate) fn len_i32(value: i32) -> usize {
 }
 
 /// Reads a 32-bit integer with bytes from `next`. `Ok(None)` if it does not fit.
-#[inline]
+#[inline(always)]
 pub(crate) fn read_i32<E>(next: impl FnMut() -> Result<u8, E>) -> Result<Option<i32>, E> {
     let Some(raw) = read_raw(next, 5)? else { return Ok(None) };
     let Ok(raw) = u32::try_from(raw) else { return Ok(None) };
@@ -40,13 +40,13 @@ pub(crate) fn read_i32<E>(next: impl FnMut() -> Result<u8, E>) -> Result<Option<
 }
 
 /// Reads a 64-bit integer with bytes from `next`. `Ok(None)` if it does not fit.
-#[inline]
+#[inline(always)]
 pub(crate) fn read_i64<E>(next: impl FnMut() -> Result<u8, E>) -> Result<Option<i64>, E> {
     let Some(raw) = read_raw(next, 10)? else { return Ok(None) };
     Ok(Some((raw >> 1) as i64 ^ -((raw & 1) as i64)))
 }
 
-#[inline]
+#[inline(always)]
 fn read_raw<E>(mut next: impl FnMut() -> Result<u8, E>, len_max: usize) -> Result<Option<u64>, E> {
     let first = next()?;
     // Most numbers in a record have one byte.

@@ -91,6 +91,7 @@ pub struct Framed<'a> {
 impl<'a> Framed<'a> {
     /// Splits a key or a value. `header` is the value of [`Side::header`].
     #[must_use]
+    #[inline]
     pub fn read(data: &'a [u8], header: Option<&'a [u8]>) -> Option<Self> {
         if let Some(header) = header.and_then(|header| header.strip_prefix(&[1])) {
             let (id, position) = header.split_first_chunk()?;
@@ -103,7 +104,14 @@ impl<'a> Framed<'a> {
     /// The first bytes of data with the schema `id`.
     #[must_use]
     pub fn begin(id: i32) -> Vec<u8> {
-        [&[0][..], &id.to_be_bytes()].concat()
+        Self::prefix(id).into()
+    }
+
+    /// The same without an allocation.
+    #[must_use]
+    pub fn prefix(id: i32) -> [u8; 5] {
+        let [a, b, c, d] = id.to_be_bytes();
+        [0, a, b, c, d]
     }
 }
 

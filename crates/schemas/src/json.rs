@@ -1,10 +1,10 @@
 //! Single values as JSON, in both directions.
 
 use std::fmt::Display;
-use std::io::Write as _;
 use std::str::FromStr;
 
 use kalda_json::{Decimal, Json, Object, Value};
+use serde_json::ser::{CompactFormatter, Formatter as _};
 
 use crate::limits;
 
@@ -38,6 +38,7 @@ pub(crate) fn expected(wanted: &str, found: &Value) -> String {
 }
 
 /// The same for data.
+#[cold]
 pub(crate) fn mismatch(wanted: &str, found: &Json<'_>) -> String {
     let found = match found {
         Json::Array(_) => "an array".to_owned(),
@@ -87,15 +88,18 @@ impl Output {
 
     /// Without an exponent, and without `.0`. JSON has no infinity, so that it becomes a text.
     pub(crate) fn float<T: Display + Into<f64> + Copy>(&mut self, number: T) {
-        let double = number.into();
+        let (double, start) = (number.into(), self.0.len());
         if !double.is_finite() {
-            self.raw(&format!("\"{number}\"").replace("inf", "Infinity"));
-        } else if size_of::<T>() == 8 && (1e-4..1e14).contains(&double.abs()) {
-            // The library is several times as fast, and writes no exponent in this range.
-            serde_json::to_writer(&mut self.0, &double).expect(IN_MEMORY);
-            self.0.truncate(self.0.strip_suffix(b".0").unwrap_or(&self.0).len());
-        } else {
-            write!(self.0, "{number}").expect(IN_MEMORY);
+            return self.raw(&format!("\"{number}\"").replace("inf", "Infinity"));
+        }
+        match size_of::<T>() {
+            4 => CompactFormatter.write_f32(&mut self.0, double as f32),
+            _ => CompactFormatter.write_f64(&mut self.0, double),
+        }
+        .expect(IN_MEMORY);
+        match self.0[start..].iter().rposition(|byte| *byte == b'e') {
+            Some(at) => self.replace(start, &without_exponent(self.since(start).split_at(at))),
+            None => self.0.truncate(self.0.strip_suffix(b".0").unwrap_or(&self.0).len()),
         }
     }
 
@@ -112,6 +116,17 @@ impl Output {
 
     pub(crate) fn finish(self) -> String {
         String::from_utf8(self.0).expect("only text is written")
+    }
+}
+
+/// `-1.5` and `e-3` become `-0.0015`. The library uses an exponent only if the point lies outside of the digits.
+fn without_exponent((number, exponent): (&str, &str)) -> String {
+    let exponent: isize = exponent[1..].parse().expect("the library has written it");
+    let (minus, digits) =
+        (if number.starts_with('-') { "-" } else { "" }, number.replace(['-', '.'], ""));
+    match exponent {
+        ..0 => format!("{minus}0.{}{digits}", "0".repeat(exponent.unsigned_abs() - 1)),
+        _ => format!("{minus}{digits:0<width$}", width = exponent.unsigned_abs() + 1),
     }
 }
 
@@ -202,4 +217,32 @@ pub(crate) fn to_decimal(value: &Json<'_>) -> Result<(i128, u32), String> {
 pub(crate) fn twos_complement(number: i128) -> Vec<u8> {
     let sign_bits = if number < 0 { number.leading_ones() } else { number.leading_zeros() };
     number.to_be_bytes()[(sign_bits as usize - 1) / 8..].to_vec()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reads_back<T: Display + Into<f64> + Copy + FromStr + PartialEq>(number: T) -> bool {
+        let mut out = Output::default();
+        out.float(number);
+        let text = out.finish();
+        text.len() == number.to_string().len() && text.parse().ok() == Some(number)
+    }
+
+    #[test]
+    fn floats_have_no_exponent() {
+        assert_eq!(
+            [-0.0, 1.0, 1e17, -1.5e-7].map(float),
+            ["-0", "1", "100000000000000000", "-0.00000015"]
+        );
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn floats_keep_their_value_in_the_fewest_digits(any: f64, digits in -9.9..9.9_f64, power in -25..25) {
+            let usual = digits * 10_f64.powi(power);
+            assert!(reads_back(any) && reads_back(usual) && reads_back(usual as f32));
+        }
+    }
 }

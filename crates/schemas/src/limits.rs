@@ -26,16 +26,19 @@ const STEPS_MAX: usize = 4_000_000;
 pub(crate) struct Steps(usize);
 
 impl Steps {
+    #[inline]
     pub(crate) fn add(&mut self, steps: usize) -> Result<(), String> {
         self.0 = self.0.saturating_add(steps);
         within(self.0, STEPS_MAX, "steps")
     }
 }
 
+#[inline]
 pub(crate) fn within(count: usize, limit: usize, unit: &str) -> Result<(), String> {
     if count <= limit { Ok(()) } else { Err(exceeded(limit, unit)) }
 }
 
+#[cold]
 pub(crate) fn exceeded(limit: usize, unit: &str) -> String {
     format!("the limit of {limit} {unit} is exceeded")
 }
@@ -46,6 +49,7 @@ pub(crate) fn check_size(text: &str, imports: &[Import<'_>]) -> Result<(), Strin
     within(imports.iter().map(|it| it.text.len()).sum(), IMPORTED_BYTES_MAX, "bytes in references")
 }
 
+#[inline]
 pub(crate) fn check_depth(depth: usize) -> Result<(), String> {
     within(depth, DEPTH_MAX, "levels of nesting")
 }

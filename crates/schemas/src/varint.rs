@@ -1,6 +1,7 @@
 //! Numbers with seven bits in each byte, which Avro and Protobuf share.
 
 /// Takes a number from the beginning of `data`.
+#[inline]
 pub fn read(data: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {
@@ -14,6 +15,7 @@ pub fn read(data: &mut &[u8]) -> Option<u64> {
 }
 
 /// Appends a number.
+#[inline]
 pub fn write(mut number: u64, out: &mut Vec<u8>) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);

@@ -311,8 +311,9 @@ impl Reader {
         if filter.is_empty() {
             return;
         }
+        let catalog = schemas.catalog(&self.selection.topic);
         records.retain(|record| {
-            filter.matches(record, schemas).unwrap_or_else(|why| {
+            filter.matches(record, schemas, &catalog).unwrap_or_else(|why| {
                 if !std::mem::replace(&mut self.has_lacked_schema, true) {
                     let (partition, offset) = (record.partition.partition, record.offset.0);
                     self.gaps.push_back(Gap::NoSchema { partition, offset, why });

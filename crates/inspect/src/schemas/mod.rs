@@ -5,6 +5,7 @@ pub mod copy;
 mod source;
 mod writer;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +48,7 @@ struct Cache {
 }
 
 /// An id with its topic, because each context of a registry has ids of its own.
-type Use = (SchemaId, String, Side);
+type Use = (SchemaId, Arc<str>, Side);
 
 impl Cache {
     fn make_room(&mut self, text_bytes: usize) -> &mut Self {
@@ -86,13 +87,18 @@ impl<'a> Encoded<'a> {
     /// Whether it looks like data with a schema. So does a small number of eight bytes.
     #[must_use]
     pub fn names_schema(self) -> bool {
-        self.framed().is_some()
+        self.frame().is_some()
     }
 
     fn framed(self) -> Option<(Use, Framed<'a>)> {
+        self.frame().map(|framed| {
+            ((framed.id, Arc::clone(&self.record.partition.topic), self.side), framed)
+        })
+    }
+
+    fn frame(self) -> Option<Framed<'a>> {
         let header = self.record.headers.iter().rfind(|(name, _)| name == self.side.header());
-        let framed = Framed::read(self.data, header.and_then(|(_, value)| value.as_deref()))?;
-        Some(((framed.id, self.record.partition.topic.to_string(), self.side), framed))
+        Framed::read(self.data, header.and_then(|(_, value)| value.as_deref()))
     }
 }
 
@@ -178,7 +184,15 @@ impl Schemas {
                     it.as_ref().is_err_and(|(since, _)| since.elapsed() > RETRY_AFTER)
                 })
             };
-            data.filter_map(|data| Some(data.framed()?.0)).filter(is_due).collect()
+            // Most records have the schemas of the record before.
+            let mut last = [None; 2];
+            let is_new = |data: &Encoded<'a>| {
+                let named = data
+                    .frame()
+                    .map(|framed| (framed.id, data.record.partition.topic.as_ptr().addr()));
+                std::mem::replace(&mut last[data.side as usize], named) != named
+            };
+            data.filter(is_new).filter_map(|data| Some(data.framed()?.0)).filter(is_due).collect()
         };
         missing.sort_unstable();
         missing.dedup();
@@ -236,12 +250,12 @@ impl Schemas {
         topic: &str,
         side: Side,
     ) -> Result<Arc<Schema>, SchemaError> {
-        self.reader(&(id, topic.to_owned(), side)).await
+        self.reader(&(id, topic.into(), side)).await
     }
 
     /// The schemas that [`load`](Self::load) has found for the records of a topic.
-    pub(crate) fn catalog<'a>(&'a self, topic: &'a str) -> impl Catalog {
-        Loaded { schemas: self, topic }
+    pub(crate) fn catalog(&self, topic: &str) -> impl Catalog {
+        Loaded { schemas: self, topic: topic.into(), last: RefCell::default() }
     }
 
     fn known(&self, used: &Use) -> Option<Arc<Schema>> {
@@ -278,13 +292,19 @@ impl Schemas {
 
 struct Loaded<'a> {
     schemas: &'a Schemas,
-    topic: &'a str,
+    topic: Arc<str>,
+    /// Most records have the schema of the record before.
+    last: RefCell<Option<(SchemaId, Side, Arc<Schema>)>>,
 }
 
 impl Catalog for Loaded<'_> {
     fn find(&self, id: SchemaId, side: Side) -> Result<Arc<Schema>, Absence> {
-        match self.schemas.cache.lock().readers.get(&(id, self.topic.to_owned(), side)) {
-            Some(Ok(schema)) => Ok(Arc::clone(schema)),
+        let mut last = self.last.borrow_mut();
+        if let Some((.., schema)) = last.as_ref().filter(|last| (last.0, last.1) == (id, side)) {
+            return Ok(Arc::clone(schema));
+        }
+        match self.schemas.cache.lock().readers.get(&(id, Arc::clone(&self.topic), side)) {
+            Some(Ok(schema)) => Ok(Arc::clone(&last.insert((id, side, Arc::clone(schema))).2)),
             Some(Err((_, error))) if error.is_absence() => Err(Absence::Unregistered),
             Some(Err(_)) | None => Err(Absence::Unavailable),
         }

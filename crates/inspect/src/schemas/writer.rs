@@ -72,8 +72,8 @@ impl Writer {
     /// # Errors
     /// The text is no JSON, or does not fit the schema. The error names the field.
     pub fn encode(&self, json: &str, style: Style) -> Result<Vec<u8>, String> {
-        let mut data = Framed::begin(self.id);
-        data.reserve(json.len());
+        let mut data = Vec::with_capacity(8 + json.len());
+        data.extend(Framed::prefix(self.id));
         self.schema.encode_at(&self.position, json, style, &mut data).map(|()| data)
     }
 }

@@ -2,7 +2,7 @@
 
 use kalda_client::ConsumedRecord;
 use kalda_filter::{NoSchema, Query, Record};
-use kalda_schemas::Side;
+use kalda_schemas::{Catalog, Side};
 
 use super::LeaderSearch;
 use crate::schemas::{Encoded, Schemas};
@@ -49,9 +49,9 @@ impl RecordFilter {
         &self,
         record: &ConsumedRecord,
         schemas: &Schemas,
+        catalog: &dyn Catalog,
     ) -> Result<bool, String> {
-        let judged =
-            self.query.matches(&Consumed(record), &schemas.catalog(&record.partition.topic));
+        let judged = self.query.matches(&Consumed(record), catalog);
         judged.map_err(|NoSchema { id, .. }| {
             let mut data = [Encoded::key(record), Encoded::value(record)].into_iter().flatten();
             let obstacle = data.find_map(|it| schemas.obstacle(it));
@@ -95,8 +95,17 @@ mod tests {
             headers: vec![("empty".into(), None)],
         };
         let (filter, schemas) = (|terms| RecordFilter::parse(terms).unwrap(), Schemas::default());
-        assert_eq!(filter("key=anna header:empty time>=5").matches(&record, &schemas), Ok(true));
-        assert!(filter("-$.a=1").matches(&record, &schemas).unwrap_err().ends_with("schema 7"));
-        assert_eq!(filter("-$.a=1 key=bob").matches(&record, &schemas), Ok(false));
+        let catalog = schemas.catalog("orders");
+        assert_eq!(
+            filter("key=anna header:empty time>=5").matches(&record, &schemas, &catalog),
+            Ok(true)
+        );
+        assert!(
+            filter("-$.a=1")
+                .matches(&record, &schemas, &catalog)
+                .unwrap_err()
+                .ends_with("schema 7")
+        );
+        assert_eq!(filter("-$.a=1 key=bob").matches(&record, &schemas, &catalog), Ok(false));
     }
 }

@@ -26,7 +26,6 @@ impl Avro {
         let mut reader = Reader { is_skipping: true, ..self.reader(data, Style::Readable) };
         fields[..at].iter().try_for_each(|field| reader.value(field.index, 1))?;
         reader.is_skipping = false;
-        reader.out.0.clear();
         reader.record(&fields[at..=at], 0)?;
         Some(reader.out.finish())
     }
@@ -65,10 +64,10 @@ impl<'a> Reader<'a> {
         }
         let schema = self.schema;
         match &schema.types[index].kind {
-            Kind::Null => self.out.raw("null"),
+            Kind::Null => self.raw("null"),
             Kind::Boolean => match self.bytes(1)? {
-                [0] => self.out.raw("false"),
-                [1] => self.out.raw("true"),
+                [0] => self.raw("false"),
+                [1] => self.raw("true"),
                 _ => return None,
             },
             Kind::Int | Kind::Long => {
@@ -109,7 +108,7 @@ impl<'a> Reader<'a> {
             Kind::Map(values) => self.blocks("{", "}", |reader| {
                 let key = reader.sized()?;
                 reader.text(key);
-                reader.out.raw(":");
+                reader.raw(":");
                 reader.value(*values, depth + 1)
             })?,
             Kind::Record(fields) => self.record(fields, depth)?,
@@ -160,16 +159,16 @@ impl<'a> Reader<'a> {
     }
 
     fn record(&mut self, fields: &[Field], depth: usize) -> Option<()> {
-        self.out.raw("{");
+        self.raw("{");
         for (at, Field { name, index, .. }) in fields.iter().enumerate() {
             if at > 0 {
-                self.out.raw(",");
+                self.raw(",");
             }
             self.text(name.as_bytes());
-            self.out.raw(":");
+            self.raw(":");
             self.value(*index, depth + 1)?;
         }
-        self.out.raw("}");
+        self.raw("}");
         Some(())
     }
 
@@ -180,7 +179,7 @@ impl<'a> Reader<'a> {
         close: &str,
         mut element: impl FnMut(&mut Self) -> Option<()>,
     ) -> Option<()> {
-        self.out.raw(open);
+        self.raw(open);
         let mut is_first = true;
         loop {
             let mut count = self.integer()?;
@@ -193,12 +192,12 @@ impl<'a> Reader<'a> {
             }
             for _ in 0..count {
                 if !std::mem::take(&mut is_first) {
-                    self.out.raw(",");
+                    self.raw(",");
                 }
                 element(self)?;
             }
         }
-        self.out.raw(close);
+        self.raw(close);
         Some(())
     }
 
@@ -208,22 +207,31 @@ impl<'a> Reader<'a> {
         Some(bytes)
     }
 
+    #[inline]
     fn sized(&mut self) -> Option<&'a [u8]> {
         let size = self.integer()?.try_into().ok()?;
         self.bytes(size)
     }
 
     /// A number in the zigzag encoding.
+    #[inline]
     fn integer(&mut self) -> Option<i64> {
         varint::read(&mut self.data).map(varint::from_zigzag)
     }
 
+    #[inline]
     fn print(&mut self, write: impl FnOnce(&mut Output)) {
         if !self.is_skipping {
             write(&mut self.out);
         }
     }
 
+    #[inline]
+    fn raw(&mut self, json: &str) {
+        self.print(|out| out.raw(json));
+    }
+
+    #[inline]
     fn text(&mut self, bytes: &[u8]) {
         self.print(|out| out.text(bytes));
     }

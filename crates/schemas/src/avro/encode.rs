@@ -118,7 +118,7 @@ impl Writer<'_> {
     fn record(&mut self, fields: &[Field], all: &Object<'_>, depth: usize) -> Result<(), String> {
         let mut used = 0;
         for field in fields {
-            let written = match (all.get(&field.name), &field.default) {
+            let written = match (all.get_at(used, &field.name), &field.default) {
                 (Some(value), _) => {
                     used += 1;
                     self.value(field.index, value, depth)
@@ -237,6 +237,7 @@ impl Writer<'_> {
         self.value(branches[at], value, depth).inspect_err(|_| self.out.truncate(start))
     }
 
+    #[inline]
     fn whole(&self, it: &Type, value: &Json<'_>) -> Option<i64> {
         let plain = value.to::<i64>();
         if plain.is_some() || !self.is_lenient {
@@ -286,9 +287,10 @@ impl Writer<'_> {
 
     fn sized(&mut self, bytes: &[u8]) {
         self.integer(bytes.len() as i64);
-        self.out.extend(bytes);
+        self.out.extend_from_slice(bytes);
     }
 
+    #[inline]
     fn integer(&mut self, number: i64) {
         varint::write(varint::to_zigzag(number), self.out);
     }

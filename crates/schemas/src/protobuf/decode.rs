@@ -53,6 +53,7 @@ pub(super) fn json_of(schema: &Types, index: usize, data: &[u8]) -> Option<Strin
 }
 
 /// Reads the number and the value of a field.
+#[inline]
 pub(super) fn next_field<'a>(data: &mut &'a [u8]) -> Option<(u64, Raw<'a>)> {
     let tag = varint(data)?;
     let raw = match tag & 7 {
@@ -136,22 +137,27 @@ impl<'a> Reader<'a> {
         let message = &self.schema.messages[index];
         let special = self.style.and_then(|style| Special::of(&message.name, style));
         let only = self.only.take().filter(|_| special.is_none());
-        let (start, mut parts) = (self.out.0.len(), self.split(message, data)?);
+        let wanted =
+            match only.map(|name| message.fields.iter().position(|field| field.name == name)) {
+                Some(found) => found.map_or(0..0, |at| at..at + 1),
+                None => 0..message.fields.len(),
+            };
+        let (start, mut parts) = (self.out.0.len(), self.split(message, &wanted, data)?);
         let (first, mut values) = (parts.start, Vec::new());
         if self.has_zeros {
             self.left = self.left.checked_sub(message.fields.len())?;
         }
         self.out.raw("{");
-        let mut next = 0;
+        let mut next = wanted.start;
         // Without the zeros, it visits only the fields that the data has.
         while let Some(at) = match self.has_zeros {
-            true => (next < message.fields.len()).then_some(next),
+            true => (next < wanted.end).then_some(next),
             false => self.parts[parts.clone()].first().map(|(at, _)| *at),
         } {
             let (field, own, before) =
                 (&message.fields[at], self.take_parts(&mut parts, at), self.out.0.len());
             next = at + 1;
-            if only.is_some_and(|name| name != field.name) || own.is_empty() && !has_zero(field) {
+            if own.is_empty() && !has_zero(field) {
                 continue;
             }
             if before > start + 1 {
@@ -213,13 +219,20 @@ impl<'a> Reader<'a> {
         Some(())
     }
 
-    /// Adds the values of a message to `parts`, in the order of its fields, because those of one field can be apart.
-    fn split(&mut self, message: &Message, mut data: &'a [u8]) -> Option<Range<usize>> {
+    /// Adds the values of the `wanted` fields to `parts`, in the order of its fields, because those of one field can be apart.
+    fn split(
+        &mut self,
+        message: &Message,
+        wanted: &Range<usize>,
+        mut data: &'a [u8],
+    ) -> Option<Range<usize>> {
         let first = self.parts.len();
         while !data.is_empty() {
             let (number, raw) = next_field(&mut data)?;
             // Unknown fields belong to a newer schema.
-            let Some(&at) = message.by_number.get(&number) else { continue };
+            let Some(at) = message.position(number).filter(|at| wanted.contains(at)) else {
+                continue;
+            };
             self.left = self.left.checked_sub(1)?;
             self.parts.push((at, raw));
         }
@@ -304,7 +317,7 @@ impl<'a> Reader<'a> {
     /// An entry of a map: a message with a key and a value. Each can be missing if it is the default.
     fn entry(&mut self, index: usize, data: &'a [u8], depth: usize) -> Option<()> {
         let message = &self.schema.messages[index];
-        let (start, mut parts) = (self.out.0.len(), self.split(message, data)?);
+        let (start, mut parts) = (self.out.0.len(), self.split(message, &(0..2), data)?);
         let (key, value) = (self.take_parts(&mut parts, 0), self.take_parts(&mut parts, 1));
         let first = key.start;
         self.field(&message.fields[0], key, true, depth)?;

@@ -229,6 +229,7 @@ impl Writer<'_> {
     }
 
     /// Returns where the tag ends.
+    #[inline]
     fn single(&mut self, field: &Field, value: &Json<'_>, depth: usize) -> Result<usize, String> {
         let wire_type = match field.kind {
             Kind::Message(_) if field.is_group => 3,
@@ -247,7 +248,7 @@ impl Writer<'_> {
             3 => _ = self.tag(field, 4),
             _ => {}
         }
-        Ok(start)
+        Ok(start - usize::from(wire_type == 2))
     }
 
     /// A value without tag and size.
@@ -258,7 +259,9 @@ impl Writer<'_> {
             (Kind::Message(index) | Kind::Entry(index), _) => {
                 self.message(index, value, depth + 1)?
             }
-            (Kind::Scalar(Scalar::Text), Json::String(text)) => self.out.extend(text.as_bytes()),
+            (Kind::Scalar(Scalar::Text), Json::String(text)) => {
+                self.out.extend_from_slice(text.as_bytes())
+            }
             (Kind::Scalar(Scalar::Bytes), Json::String(text))
                 if self.style == Some(Style::Standard) =>
             {
@@ -290,27 +293,32 @@ impl Writer<'_> {
         Ok(())
     }
 
+    /// Returns where the value begins.
+    #[inline]
     fn tag(&mut self, field: &Field, wire_type: u64) -> usize {
         varint::write(field.number << 3 | wire_type, self.out);
+        // The first byte of the size is the only one for most values, which then need not move.
+        if wire_type == 2 {
+            self.out.push(0);
+        }
         self.out.len()
     }
 
     fn insert_size(&mut self, start: usize) {
         let size = self.out.len() - start;
-        varint::write(size as u64, self.out);
-        match self.out[start + size..] {
-            [byte] => {
-                self.out.pop();
-                self.out.insert(start, byte);
-            }
-            _ => self.out[start..].rotate_left(size),
+        self.out[start - 1] = size as u8;
+        if size >= 0x80 {
+            self.out[start - 1] |= 0x80;
+            varint::write(size as u64 >> 7, self.out);
+            self.out[start..].rotate_left(size);
         }
     }
 }
 
 /// Numbers can be texts: the keys of maps are, and so are those of 64 bits.
+#[inline]
 fn bits(scalar: Scalar, value: &Json<'_>) -> Option<u64> {
-    let integer = || value.to::<i128>().or_else(|| json::to_exact(value)?.scaled(0));
+    let integer = || value.to::<i64>().map(i128::from).or_else(|| json::to_exact(value)?.scaled(0));
     let text = || value.as_str().or(value.as_number().map(Number::as_str));
     Some(match scalar {
         Scalar::Double => json::parse_float::<f64>(text()?)?.to_bits(),

@@ -21,6 +21,7 @@ pub(super) enum Special {
 }
 
 impl Special {
+    #[inline]
     pub(super) fn of(message: &str, style: Style) -> Option<Self> {
         Some(match (message.strip_prefix("google.protobuf."), style) {
             (None, Style::Readable) if message == "confluent.type.Decimal" => Self::Decimal,

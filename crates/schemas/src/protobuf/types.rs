@@ -173,7 +173,20 @@ impl Message {
     }
 
     pub(super) fn numbered(&self, number: u64) -> Option<&Field> {
-        self.by_number.get(&number).map(|at| &self.fields[*at])
+        self.position(number).map(|at| &self.fields[at])
+    }
+
+    /// That of the field with this number.
+    #[inline]
+    pub(super) fn position(&self, number: u64) -> Option<usize> {
+        // Most messages count their fields from 1. No number is repeated if the map has all fields.
+        let usual = number.wrapping_sub(1) as usize;
+        match self.fields.get(usual) {
+            Some(field) if field.number == number && self.by_number.len() == self.fields.len() => {
+                Some(usual)
+            }
+            _ => self.by_number.get(&number).copied(),
+        }
     }
 }
 
