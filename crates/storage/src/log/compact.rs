@@ -25,6 +25,7 @@ mod clock;
 mod erase;
 mod group;
 mod key_map;
+mod key_table;
 mod plan;
 mod replace;
 mod retain;

@@ -4,8 +4,8 @@
 //! fewer keys, so a log with many keys needs several rounds.
 
 use std::io;
+use std::ops::Range;
 
-use hashbrown::HashTable;
 use kalda_env::OpenMode;
 use kalda_model::Offset;
 use kalda_records::{BatchView, RecordStream, RecordView, UnreadableBatch};
@@ -14,127 +14,125 @@ use crate::error::StorageError;
 use crate::hop::Scan;
 use crate::names::{Home, LOG};
 
+use super::key_table::{KeyTable, WARMED_KEYS};
 use super::plan::{Compaction, Source};
 use super::rewrite::Rewriting;
 use super::transactions::Transactions;
 use super::{CompactError, Pace, keep_pace};
 
-/// An entry of the arena has the offset, then the length of the key, then the key.
-const OFFSET_BYTES: usize = 6;
-/// A length from this on follows in four more bytes.
-const LONG_KEY: u8 = u8::MAX;
-/// The table has positions of 32 bits.
-const ARENA_BYTES_MAX: usize = 1 << 31;
 /// A compacted log can have far more offsets than records.
 const BITS_BYTES_MAX: usize = 16 << 20;
+const QUEUED_BYTES_MAX: usize = 16 << 10;
 
 /// Maps each key to its last offset.
 #[derive(Debug)]
 pub(super) struct KeyMap {
-    /// The entries, one after the other. An allocation for each key would cost more than the key.
-    arena: Vec<u8>,
-    /// The position of each entry.
-    table: HashTable<u32>,
-    /// Keyed, because producers choose the keys.
-    hasher: ahash::RandomState,
-    /// The offsets in the arena count from this one.
-    first_offset: i64,
-    /// The offset after the last record that was noted.
-    end: i64,
+    /// Its numbers are the distances from the first offset.
+    table: KeyTable,
+    /// From the first record that was noted to the one after the last.
+    offsets: Range<i64>,
     /// A bit for each offset from the first on, as far as its share of the memory reaches. It says that a later record
     /// has the key. Reading it in order is much quicker than looking up each key again.
     replaced: Vec<u8>,
-    bytes_max: usize,
+    bits_bytes_max: usize,
+}
+
+/// Keys that wait for the table, which is quicker with many at once. Each comes with a `T`.
+#[derive(Debug, Default)]
+pub(super) struct Queue<T> {
+    keys: Vec<u8>,
+    /// The hash and the bytes of each key.
+    entries: Vec<(u64, Range<usize>, T)>,
+}
+
+impl<T> Queue<T> {
+    /// Returns whether the queue is full.
+    #[inline]
+    fn push(&mut self, table: &KeyTable, key: &[u8], with: T) -> bool {
+        let start = self.keys.len();
+        self.keys.extend_from_slice(key);
+        self.entries.push((table.hash(key), start..self.keys.len(), with));
+        self.entries.len() >= WARMED_KEYS || self.keys.len() >= QUEUED_BYTES_MAX
+    }
+
+    fn warm(&self, table: &KeyTable) {
+        table.warm(self.entries.iter().map(|(hash, ..)| *hash));
+    }
+
+    fn clear(&mut self) {
+        self.keys.clear();
+        self.entries.clear();
+    }
 }
 
 impl KeyMap {
     fn new(bytes_max: usize) -> Self {
-        let (arena, table, hasher, replaced) = Default::default();
-        Self { arena, table, hasher, first_offset: 0, end: 0, replaced, bytes_max }
+        let bits_bytes_max = BITS_BYTES_MAX.min(bytes_max / 64);
+        let table = KeyTable::new(bytes_max - bits_bytes_max);
+        Self { table, offsets: 0..0, replaced: Vec::new(), bits_bytes_max }
     }
 
-    /// Returns false if there is no room. The first key has room, so that the next round begins later.
-    fn note(&mut self, key: &[u8], offset: i64) -> bool {
-        if self.table.is_empty() {
-            self.first_offset = offset;
-        }
-        let distance = (offset - self.first_offset).to_le_bytes();
-        let (stored, overflow) = distance.split_at(OFFSET_BYTES);
-        if overflow != [0, 0] {
-            return false;
-        }
-        let hash = self.hasher.hash_one(key);
-        if let Some(at) = self.find(hash, key) {
-            if let Some((byte, bit)) = self.bit_of(self.offset_at(at)) {
+    /// Notes the keys with their offsets, and empties the queue. The error is the first offset without room. The first key
+    /// has room, so that the next round begins later.
+    fn note(&mut self, queue: &mut Queue<i64>) -> Result<(), i64> {
+        queue.warm(&self.table);
+        for (hash, key, offset) in queue.entries.iter().cloned() {
+            if self.offsets.is_empty() {
+                self.offsets.start = offset;
+            }
+            let distance = u32::try_from(offset - self.offsets.start).map_err(|_| offset)?;
+            let earlier =
+                self.table.insert(hash, &queue.keys[key], distance).map_err(|_| offset)?;
+            if let Some((byte, bit)) = earlier.and_then(|distance| self.bit_of(distance as usize)) {
                 self.replaced.resize(self.replaced.len().max(byte + 1), 0);
                 self.replaced[byte] |= bit;
             }
-            self.arena[at..at + OFFSET_BYTES].copy_from_slice(stored);
-            self.end = offset + 1;
-            return true;
+            self.offsets.end = offset + 1;
         }
-        if !self.has_room() {
-            return false;
-        }
-        let position = self.arena.len() as u32;
-        self.arena.extend_from_slice(stored);
-        match u8::try_from(key.len()) {
-            Ok(len) if len < LONG_KEY => self.arena.push(len),
-            _ => self.arena.extend([LONG_KEY].into_iter().chain((key.len() as u32).to_le_bytes())),
-        }
-        self.arena.extend_from_slice(key);
-        let rehash = |at: &u32| self.hasher.hash_one(key_at(&self.arena, *at));
-        self.table.insert_unique(hash, position, rehash);
-        self.end = offset + 1;
-        true
+        queue.clear();
+        Ok(())
     }
 
-    fn has_room(&self) -> bool {
-        // While the table grows, it exists beside one of twice its size.
-        let tables = if self.table.len() == self.table.capacity() { 3 } else { 1 };
-        let bytes =
-            self.arena.len() + self.bits_bytes_max() + tables * self.table.allocation_size();
-        self.table.is_empty() || bytes < self.bytes_max && self.arena.len() < ARENA_BYTES_MAX
-    }
-
-    fn find(&self, hash: u64, key: &[u8]) -> Option<usize> {
-        self.table.find(hash, |at| key_at(&self.arena, *at) == key).map(|at| *at as usize)
-    }
-
-    /// Whether no later record in the dirty part has this key.
-    pub(super) fn is_latest(&self, key: &[u8], offset: i64) -> bool {
-        match self.bit_of(offset) {
-            Some((byte, bit)) => self.replaced.get(byte).is_none_or(|bits| bits & bit == 0),
-            None => self.latest(key).is_none_or(|latest| offset >= latest),
-        }
-    }
-
-    fn latest(&self, key: &[u8]) -> Option<i64> {
-        self.find(self.hasher.hash_one(key), key).map(|at| self.offset_at(at))
-    }
-
-    fn offset_at(&self, position: usize) -> i64 {
-        let mut distance = [0; 8];
-        distance[..OFFSET_BYTES].copy_from_slice(&self.arena[position..position + OFFSET_BYTES]);
-        self.first_offset + i64::from_le_bytes(distance)
-    }
-
-    fn bits_bytes_max(&self) -> usize {
-        BITS_BYTES_MAX.min(self.bytes_max / 16)
-    }
-
-    /// The byte and the bit of an offset in `replaced`.
-    fn bit_of(&self, offset: i64) -> Option<(usize, u8)> {
+    /// Calls `replaced` with `index` if a later record in the dirty part has this key: now, or when the queue is
+    /// [settled](Self::settle).
+    #[inline]
+    pub(super) fn ask(
+        &self,
+        queue: &mut Queue<(i64, usize)>,
+        key: &[u8],
+        (offset, index): (i64, usize),
+        mut replaced: impl FnMut(usize),
+    ) {
         let distance =
-            usize::try_from(offset - self.first_offset).ok().filter(|_| offset < self.end)?;
-        (distance / 8 < self.bits_bytes_max()).then_some((distance / 8, 1 << (distance % 8)))
+            self.offsets.contains(&offset).then(|| (offset - self.offsets.start) as usize);
+        match distance.and_then(|distance| self.bit_of(distance)) {
+            Some((byte, bit)) if self.replaced.get(byte).is_some_and(|bits| bits & bit != 0) => {
+                replaced(index)
+            }
+            None if queue.push(&self.table, key, (offset, index)) => self.settle(queue, replaced),
+            Some(_) | None => {}
+        }
     }
-}
 
-fn key_at(arena: &[u8], position: u32) -> &[u8] {
-    match &arena[position as usize + OFFSET_BYTES..] {
-        [LONG_KEY, a, b, c, d, rest @ ..] => &rest[..u32::from_le_bytes([*a, *b, *c, *d]) as usize],
-        entry => &entry[1..][..usize::from(entry[0])],
+    /// Answers the questions that are left.
+    pub(super) fn settle(&self, queue: &mut Queue<(i64, usize)>, mut replaced: impl FnMut(usize)) {
+        if queue.entries.is_empty() {
+            return;
+        }
+        queue.warm(&self.table);
+        for (hash, key, (offset, index)) in queue.entries.iter().cloned() {
+            let latest = self.table.get(hash, &queue.keys[key]);
+            if latest.is_some_and(|distance| self.offsets.start + i64::from(distance) > offset) {
+                replaced(index);
+            }
+        }
+        queue.clear();
+    }
+
+    /// The byte and the bit in `replaced`, for this distance from the first offset.
+    #[inline]
+    fn bit_of(&self, distance: usize) -> Option<(usize, u8)> {
+        (distance / 8 < self.bits_bytes_max).then_some((distance / 8, 1 << (distance % 8)))
     }
 }
 
@@ -180,7 +178,7 @@ fn map_segment(
     pace: &mut Pace<'_>,
 ) -> Result<Option<i64>, CompactError> {
     let mut scan = open_scan(&compaction.home, source)?;
-    let mut next = source.base;
+    let (mut next, mut queue) = (source.base, Queue::default());
     while let Some(view) = next_batch(&mut scan, &compaction.home, source, next)? {
         let size = view.size();
         next = view.next_offset().0;
@@ -190,8 +188,10 @@ fn map_segment(
         } else if !transactions.on_batch(&view) && next > compaction.start {
             compaction.each_record(&view, source, |record| {
                 match record.key.filter(|_| record.offset.0 >= compaction.start) {
-                    Some(key) if unmapped.is_none() && !map.note(key, record.offset.0) => {
-                        unmapped = Some(record.offset.0);
+                    Some(key)
+                        if unmapped.is_none() && queue.push(&map.table, key, record.offset.0) =>
+                    {
+                        unmapped = map.note(&mut queue).err();
                     }
                     _ => {}
                 }
@@ -204,7 +204,7 @@ fn map_segment(
             return Ok(unmapped);
         }
     }
-    Ok(None)
+    Ok(map.note(&mut queue).err())
 }
 
 /// Opens a segment to read all of it, without the lock.
@@ -264,36 +264,64 @@ pub(crate) fn each_record(
 mod tests {
     use super::*;
 
+    fn note(map: &mut KeyMap, key: &[u8], offset: i64) -> bool {
+        let mut queue = Queue::default();
+        queue.push(&map.table, key, offset);
+        map.note(&mut queue).is_ok()
+    }
+
+    /// Those of the records that no later one replaces.
+    fn latest<K: AsRef<[u8]>>(
+        map: &KeyMap,
+        records: impl IntoIterator<Item = (K, i64)>,
+    ) -> Vec<i64> {
+        let (mut offsets, mut queue) = (Vec::new(), Queue::default());
+        for (index, (key, offset)) in records.into_iter().enumerate() {
+            offsets.push(Some(offset));
+            map.ask(&mut queue, key.as_ref(), (offset, index), |index| offsets[index] = None);
+        }
+        map.settle(&mut queue, |index| offsets[index] = None);
+        offsets.into_iter().flatten().collect()
+    }
+
     #[test]
     fn the_map_stays_within_its_bytes_and_updates_known_keys_when_it_is_full() {
         let (mut map, key) =
             (KeyMap::new(1 << 20), |number: i64| format!("customer-{number}").into_bytes());
-        let count = (0..).take_while(|number| map.note(&key(*number), 7 + number)).count() as i64;
+        let count =
+            (0..).take_while(|number| note(&mut map, &key(*number), 7 + number)).count() as i64;
         assert!(
-            count > 25_000 && map.arena.len() + map.table.allocation_size() < (1 << 20) + 32,
+            count > 40_000 && map.table.bytes() + map.bits_bytes_max < (1 << 20) + 32,
             "{count}"
         );
-        assert!(map.note(&key(0), 1 << 40) && !map.note(&key(1), 1 << 50));
-        let found = [0, 1, count - 1, count].map(|number| map.latest(&key(number)));
-        assert_eq!(found, [Some(1 << 40), Some(8), Some(6 + count), None]);
+        assert!(note(&mut map, &key(0), 1 << 32) && !note(&mut map, &key(1), 1 << 33));
+        let asked = [(0, 7), (0, 1 << 32), (1, 6), (1, 8), (count - 1, 5), (count, 4)];
+        assert_eq!(
+            latest(&map, asked.map(|(number, offset)| (key(number), offset))),
+            [1 << 32, 8, 4]
+        );
     }
 
     #[test]
     fn the_bits_and_the_keys_agree_on_the_latest_record() {
-        // The bits of this map end after 2,048 offsets.
+        // The bits of this map end after 512 offsets.
         let (mut map, key) = (KeyMap::new(4_096), |offset: i64| (offset * 7 % 13).to_be_bytes());
-        assert!((100..3_000).all(|offset| map.note(&key(offset), offset)));
-        assert!(map.note(b"once", 3_000));
-        let latest = (0..3_000).filter(|offset| map.is_latest(&key(*offset), *offset));
-        assert_eq!(Vec::from_iter(latest), Vec::from_iter(2_987..3_000));
-        assert!(map.is_latest(b"other", 5) && map.is_latest(b"once", 3_001));
+        assert!((100..3_000).all(|offset| note(&mut map, &key(offset), offset)));
+        assert!(note(&mut map, b"once", 3_000));
+        let all = (0..3_000).map(|offset| (key(offset), offset));
+        assert_eq!(latest(&map, all), Vec::from_iter(2_987..3_000));
+        assert_eq!(latest(&map, [("other", 5), ("once", 3_001)]), [5, 3_001]);
     }
 
     #[test]
     fn keys_of_any_length_are_kept_whole() {
         let (mut map, keys) =
             (KeyMap::new(1 << 20), [0, 1, 254, 255, 256, 70_000].map(|len| vec![u8::MAX; len]));
-        assert!((0..).zip(&keys).all(|(offset, key)| map.note(key, offset)));
-        assert!((0..).zip(&keys).all(|(offset, key)| map.latest(key) == Some(offset)));
+        assert!((0..).zip(&keys).all(|(offset, key)| note(&mut map, key, offset)));
+        assert!(
+            (0..)
+                .zip(&keys)
+                .all(|(offset, key)| map.table.get(map.table.hash(key), key) == Some(offset))
+        );
     }
 }

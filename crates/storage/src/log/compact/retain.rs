@@ -9,7 +9,7 @@ use kalda_records::{
 use crate::error::StorageError;
 use crate::names::LOG;
 
-use super::key_map::KeyMap;
+use super::key_map::{KeyMap, Queue};
 use super::plan::{Compaction, Source};
 use super::transactions::Marker;
 
@@ -22,6 +22,14 @@ pub(super) enum Rest {
     Whole,
     /// This batch replaces it.
     Part(Bytes),
+}
+
+/// Whether a record stays, and as what.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Fate {
+    Removed,
+    Tombstone,
+    Value,
 }
 
 /// The input of a decision.
@@ -73,18 +81,10 @@ impl Retention<'_> {
         let is_mapped = view.last_offset().0 < self.compaction.end;
         let keeps_tombstones =
             !is_mapped || horizon_ms.is_none_or(|horizon_ms| !self.has_passed(view, horizon_ms));
-        let stays = |record: &RecordView<'_>| {
-            let is_latest = record.key.is_some_and(|key| self.map.is_latest(key, record.offset.0));
-            is_latest && (record.value.is_some() || keeps_tombstones)
-        };
-        let (mut kept, mut has_tombstone) = (0, false);
-        self.compaction.each_record(view, self.source, |record| {
-            if stays(record) {
-                kept += 1;
-                has_tombstone |= record.value.is_none();
-            }
-            Ok(())
-        })?;
+        let fates =
+            self.fates(view, if keeps_tombstones { Fate::Tombstone } else { Fate::Removed })?;
+        let kept = fates.iter().filter(|fate| **fate != Fate::Removed).count() as i32;
+        let has_tombstone = fates.contains(&Fate::Tombstone);
         if kept == 0 {
             return Ok(self.header_or_nothing(view));
         }
@@ -93,7 +93,28 @@ impl Retention<'_> {
             return Ok(Rest::Whole);
         }
         let horizon_ms = if needs_horizon { Some(self.horizon_ms()) } else { horizon_ms };
-        self.rebuild(view, stays, horizon_ms).map(Rest::Part)
+        self.rebuild(view, |index| fates[index] != Fate::Removed, horizon_ms).map(Rest::Part)
+    }
+
+    /// One for each record. `of_tombstones` applies unless a later record has the key.
+    fn fates(&self, view: &BatchView<'_>, of_tombstones: Fate) -> Result<Vec<Fate>, StorageError> {
+        let (mut fates, mut queue) = (Vec::new(), Queue::default());
+        self.compaction.each_record(view, self.source, |record| {
+            let index = fates.len();
+            fates.push(match (record.key, record.value) {
+                (None, _) => Fate::Removed,
+                (Some(_), None) => of_tombstones,
+                (Some(_), Some(_)) => Fate::Value,
+            });
+            if let Some(key) = record.key {
+                self.map.ask(&mut queue, key, (record.offset.0, index), |index| {
+                    fates[index] = Fate::Removed
+                });
+            }
+            Ok(())
+        })?;
+        self.map.settle(&mut queue, |index| fates[index] = Fate::Removed);
+        Ok(fates)
     }
 
     fn has_passed(&self, view: &BatchView<'_>, horizon_ms: i64) -> bool {
@@ -126,19 +147,22 @@ impl Retention<'_> {
         })
     }
 
-    /// Creates the batch with the records that stay, and the same offset range and sequences.
+    /// Creates the batch with the records whose indexes stay, and the same offset range and sequences.
     fn rebuild(
         &self,
         view: &BatchView<'_>,
-        stays: impl Fn(&RecordView<'_>) -> bool,
+        stays: impl Fn(usize) -> bool,
         delete_horizon_ms: Option<i64>,
     ) -> Result<Bytes, StorageError> {
         let options = BatchOptions::like(view);
         let level = self.level(options.compression);
         let mut rest = Rebuilder::new(BatchOptions { level, delete_horizon_ms, ..options });
         rest.builder().set_placeholder(view.header().is_placeholder());
-        let copy =
-            |record: &RecordView<'_>| if stays(record) { rest.append(record) } else { Ok(()) };
+        let mut indexes = 0..;
+        let copy = |record: &RecordView<'_>| match indexes.next().is_some_and(&stays) {
+            true => rest.append(record),
+            false => Ok(()),
+        };
         self.compaction.each_record(view, self.source, copy)?;
         rest.builder().set_last_offset_delta(view.last_offset_delta());
         let path = self.compaction.home.path(self.source.base, LOG);
