@@ -72,6 +72,33 @@ async fn an_error_names_its_line_and_what_was_stored() {
 }
 
 #[tokio::test]
+async fn a_large_file_is_sent_whole_or_not_at_all_with_or_without_a_temporary_file() {
+    let (broker, home) = (Broker::start().await, tempfile::tempdir().unwrap());
+    let lines =
+        String::from_iter((0..700).map(|id| format!("{{\"id\":{id},\"note\":\"{id:01000}\"}}\n")));
+    for (topic, temporary) in [("spooled", home.path()), ("reread", &home.path().join("missing"))] {
+        let produce = |text: &str| {
+            std::fs::write(home.path().join("input"), text).unwrap();
+            let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
+            command.args([
+                "produce",
+                topic,
+                "input",
+                "--key-field",
+                "id",
+                "-b",
+                &broker.bootstrap_servers(),
+            ]);
+            command.current_dir(&home).env("TMPDIR", temporary).output().unwrap()
+        };
+        let refusal = String::from_utf8(produce(&format!("{lines}{{}}\n")).stderr).unwrap();
+        assert!(refusal.contains("line 701 "), "{refusal}");
+        assert!(produce(&lines).status.success());
+        assert!(run(&broker, &format!("consume {topic} -e"), "").unwrap() == lines);
+    }
+}
+
+#[tokio::test]
 async fn records_are_selected_by_times_and_by_terms() {
     let broker = Broker::start().await;
     run(&broker, "topic create t -c retention.ms=100y", "").unwrap();

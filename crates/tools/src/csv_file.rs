@@ -1,12 +1,16 @@
 //! Reads CSV as spreadsheets save it. The caller chooses among the separators that the first row has.
 
+use std::borrow::Cow;
 use std::io::{self, BufRead, Read as _};
 
 use csv::{ByteRecord, ReaderBuilder};
+use encoding_rs::UTF_8;
 
 pub(crate) const SEPARATORS: [u8; 4] = *b",;\t|";
 /// A last row that no text has. The parser accepts a quote that is never closed, and this row then ends up in that cell.
 const END: &[u8] = b"\n\xff\xff";
+const NO_TEXT: &str =
+    "it is not UTF-8, or has a zero byte. Name its encoding, such as --encoding windows-1252";
 /// The most that is read to find the separator.
 const HEAD_BYTES_MAX: u64 = 1 << 20;
 
@@ -65,7 +69,8 @@ impl<R: BufRead> CsvFile<R> {
 }
 
 pub(crate) fn line_breaks(text: &[u8]) -> u64 {
-    memchr::memchr_iter(b'\n', text).count() as u64
+    // Most texts have none, and searching is quicker than counting.
+    memchr::memchr_iter(b'\n', text).map(|_| 1).sum()
 }
 
 /// The parser accepts text after a closing quote, so a stray quote would swallow the rows up to the next quoted cell.
@@ -100,11 +105,19 @@ impl At {
 impl<R: io::Read> io::Read for StrictQuotes<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = if self.at == At::End { 0 } else { self.input.read(buffer)? };
-        for (index, byte) in buffer[..count].iter_mut().enumerate() {
-            self.at = self.at.after(*byte, &[self.separator]);
+        let mut index = 0;
+        while index < count {
+            // Of the bytes before the next quote, only the last can change the state.
+            if self.at != At::AfterQuote {
+                index += memchr::memchr(b'"', &buffer[index..count])
+                    .unwrap_or(count - index)
+                    .saturating_sub(1);
+            }
+            self.at = self.at.after(buffer[index], &[self.separator]);
+            index += 1;
             if self.at == At::End {
-                *byte = b'"';
-                return Ok(index + 1);
+                buffer[index - 1] = b'"';
+                return Ok(index);
             }
         }
         Ok(count)
@@ -137,16 +150,25 @@ fn cells(row: &ByteRecord) -> Result<Vec<&str>, String> {
     if row.as_slice().ends_with(END) {
         return Err("a quote is never closed at the end of a cell".to_owned());
     }
-    row.iter().map(text).collect()
+    let all = text(row.as_slice())?;
+    let mut cells = Vec::with_capacity(row.len());
+    for range in (0..row.len()).filter_map(|at| row.range(at)) {
+        cells.push(all.get(range).ok_or(NO_TEXT)?);
+    }
+    Ok(cells)
 }
 
 pub(crate) fn text(bytes: &[u8]) -> Result<&str, String> {
     // UTF-16 without a byte order mark is valid UTF-8 with zeros.
-    let text = str::from_utf8(bytes).ok().filter(|it| !it.contains('\0'));
-    text.ok_or_else(|| {
-        "it is not UTF-8, or has a zero byte. Name its encoding, such as --encoding windows-1252"
-            .to_owned()
-    })
+    Ok(utf8(bytes).filter(|_| memchr::memchr(0, bytes).is_none()).ok_or(NO_TEXT)?)
+}
+
+/// `str::from_utf8` with vector instructions.
+pub(crate) fn utf8(bytes: &[u8]) -> Option<&str> {
+    match UTF_8.decode_without_bom_handling_and_without_replacement(bytes)? {
+        Cow::Borrowed(text) => Some(text),
+        Cow::Owned(_) => unreachable!("UTF-8 needs no conversion"),
+    }
 }
 
 /// A number such as `1.50E+02`, if it has all digits of the original.

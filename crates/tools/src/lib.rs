@@ -22,6 +22,7 @@ pub mod random_id;
 mod reading;
 mod report;
 pub mod set_aside;
+mod spool;
 pub mod table;
 pub mod text_file;
 pub mod topic_filter;

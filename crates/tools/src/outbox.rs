@@ -30,17 +30,17 @@ impl Outbox {
     }
 
     /// Sends a record. `check` sees where the record is.
-    pub(crate) async fn send(
+    pub(crate) fn send(
         &self,
         record: Record,
         check: impl FnOnce(&RecordMetadata) -> Result<(), Error> + Send + 'static,
-    ) -> Outcome {
-        self.submit(record, None, check).await
+    ) -> impl Future<Output = Outcome> {
+        self.submit(record, None, check)
     }
 
     /// Sends the record of a line of the input.
-    pub(crate) async fn send_line(&self, record: Record, line: u64) -> Outcome {
-        self.submit(record, Some(line), |_| Ok(())).await
+    pub(crate) fn send_line(&self, record: Record, line: u64) -> impl Future<Output = Outcome> {
+        self.submit(record, Some(line), |_| Ok(()))
     }
 
     /// The number of records that the brokers have acknowledged.

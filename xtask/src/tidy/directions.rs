@@ -154,6 +154,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-security",
             "kalda-client",
             "kalda-inspect",
+            "kalda-json",
         ],
     ),
     // The client's tests use it.

@@ -160,10 +160,10 @@ impl Accumulator {
             return Err(Error::Closed);
         }
         self.transaction.as_ref().map_or(Ok(()), Transaction::check_open)?;
-        if !self.queues.contains_key(partition) {
-            self.queues.insert(partition.clone(), Queue::default());
-        }
-        let queue = self.queues.get_mut(partition).expect("inserted if there was none");
+        let queue = match self.queues.get_mut(partition) {
+            Some(queue) => queue,
+            None => self.queues.entry(partition.clone()).or_default(),
+        };
         let Limits { batch_size, buffer_memory, .. } = self.limits;
         let last = queue.waiting.back().filter(|last| last.has_room(size, batch_size));
         let joins = last.is_some();

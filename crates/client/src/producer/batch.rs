@@ -127,7 +127,7 @@ impl Batch {
     /// Takes this much more buffer memory.
     pub(super) fn reserve(&mut self, bytes: usize) {
         self.reserved += bytes;
-        if let Content::Open(builder) = &mut self.content {
+        if let (Content::Open(builder), 1..) = (&mut self.content, bytes) {
             builder.reserve(self.reserved);
         }
     }

@@ -361,7 +361,8 @@ impl Producer {
         if self.try_append(&partition, record, size, reply)? == Progress::Done {
             return Ok(());
         }
-        match timeout(max_block, self.append(&partition, record, size, reply)).await {
+        // The rare waits are on the heap, because the caller copies this future for each record.
+        match Box::pin(timeout(max_block, self.append(&partition, record, size, reply))).await {
             Ok(appended) => appended,
             Err(_) => Err(Error::Timeout(format!(
                 "Failed to allocate {size} bytes within the configured max blocking time {} ms.",
@@ -403,7 +404,7 @@ impl Producer {
             Some(among) => among,
             // The topic is new, or may have got more partitions.
             None => {
-                self.searches.find(&self.cluster, &record.topic, max_block).await?;
+                Box::pin(self.searches.find(&self.cluster, &record.topic, max_block)).await?;
                 let unknown = kalda_protocol::ErrorCode::UnknownTopicOrPartition;
                 known().ok_or(Error::from(unknown))?
             }

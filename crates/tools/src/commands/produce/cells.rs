@@ -85,23 +85,36 @@ impl Notation {
 
     /// The JSON of a cell, or `None` to leave its field out. An error continues a sentence about the cell.
     pub(super) fn json(&self, cell: &str, slot: &Slot) -> Result<Option<String>, String> {
-        let (text, takes_text) = (cell.trim(), slot.takes.contains(&Takes::Text));
-        let is_null = self.null.as_deref() == Some(text);
-        if takes_text && !is_null && !(cell.is_empty() && slot.is_nullable) {
-            return Ok(Some(json!(cell).to_string()));
+        let mut json = Vec::new();
+        self.write(cell, slot, &mut json)?;
+        Ok(String::from_utf8(json).ok().filter(|json| !json.is_empty()))
+    }
+
+    /// Appends the same to `out`.
+    pub(super) fn write(&self, cell: &str, slot: &Slot, out: &mut Vec<u8>) -> Result<(), String> {
+        if slot.takes.contains(&Takes::Text)
+            && !self.is_null(cell)
+            && !(cell.is_empty() && slot.is_nullable)
+        {
+            return serde_json::to_writer(out, cell).map_err(|error| error.to_string());
         }
-        if is_null || text.is_empty() {
+        self.converted(cell.trim(), slot)
+            .map(|json| out.extend(json.unwrap_or_default().as_bytes()))
+    }
+
+    fn converted(&self, text: &str, slot: &Slot) -> Result<Option<String>, String> {
+        if self.is_null(text) || text.is_empty() {
             return match slot {
                 Slot { is_nullable: true, .. } => Ok(Some("null".to_owned())),
                 Slot { is_optional: true, .. } => Ok(None),
                 _ => Err("is no value, and the schema has neither null nor a default".to_owned()),
             };
         }
-        let mut cause = "is a value, but the schema takes only null".to_owned();
+        let mut cause = None;
         for takes in &slot.takes {
             match self.value(text, *takes) {
                 Ok(json) => return Ok(Some(json)),
-                Err(why) => cause = why,
+                Err(why) => cause = Some(why),
             }
         }
         let means_null = ["null", "none", "na", "n/a", "#n/a", "nan", "\\n", "-"];
@@ -110,12 +123,12 @@ impl Notation {
                 "has the wrong type. If it means no value, add --null-cell '{text}'"
             ));
         }
-        Err(cause)
+        Err(cause.unwrap_or_else(|| "is a value, but the schema takes only null".to_owned()))
     }
 
     /// Whether a cell is the text of `--null-cell`.
     pub(super) fn is_null(&self, cell: &str) -> bool {
-        self.null.as_deref() == Some(cell.trim())
+        self.null.as_deref().is_some_and(|null| null == cell.trim())
     }
 
     fn value(&self, text: &str, takes: Takes) -> Result<String, String> {
@@ -180,7 +193,7 @@ impl Notation {
             && whole.bytes().chain(part.bytes()).all(|it| it.is_ascii_digit());
         let whole = Some(whole.trim_start_matches('0')).filter(|it| !it.is_empty()).unwrap_or("0");
         let point = if part.is_empty() { "" } else { "." };
-        let number = format!("{sign}{whole}{point}{part}{exponent}");
+        let number = [sign, whole, point, part, exponent].concat();
         if !is_grouped_well || !has_digits || number.parse::<Number>().is_err() {
             return Err(match self.decimal_sign {
                 Some(sign) => format!("is not a number like -1234{sign}5"),

@@ -40,6 +40,8 @@ struct Head {
 struct Column {
     /// That of its field. A column without one must be empty.
     name: String,
+    /// The name in JSON, with its colon.
+    prefix: String,
     /// `None` if the user leaves the column out.
     slot: Option<Slot>,
 }
@@ -149,7 +151,7 @@ impl Csv {
         }
         let column = |name: &str| {
             let slot = (!is_skipped(name)).then(|| self.slot(name)).transpose()?;
-            Ok(Column { name: name.to_owned(), slot })
+            Ok(Column { name: name.to_owned(), prefix: format!("{}:", json!(name)), slot })
         };
         fields.into_iter().map(column).collect()
     }
@@ -186,7 +188,15 @@ impl Csv {
     }
 
     fn object(&self, head: &Head, cells: &[&str]) -> Result<Vec<u8>, String> {
-        let (columns, mut members) = (&head.columns, Vec::new());
+        let columns = &head.columns;
+        let mut object = Vec::with_capacity(
+            2 + columns
+                .iter()
+                .zip(cells)
+                .map(|(column, cell)| column.prefix.len() + cell.len() + 3)
+                .sum::<usize>(),
+        );
+        object.push(b'{');
         if let Some(column) = columns.iter().skip(cells.len()).find(|it| !it.name.is_empty()) {
             return Err(format!("it ends before the column {:?}", column.name));
         }
@@ -200,7 +210,8 @@ impl Csv {
                 }
                 rest => rest.unwrap_or(cell),
             };
-            let Some(Column { name, slot }) = columns.get(at).filter(|it| !it.name.is_empty())
+            let Some(Column { name, prefix, slot }) =
+                columns.get(at).filter(|it| !it.name.is_empty())
             else {
                 if cell.trim().is_empty() {
                     continue;
@@ -211,14 +222,23 @@ impl Csv {
                 ));
             };
             let Some(slot) = slot else { continue };
-            let value = match self.schema.is_none() && self.notation.is_null(cell) {
-                true => Ok(Some("null".to_owned())),
-                false => self.notation.json(cell, slot),
-            };
-            let value = value.map_err(|why| format!("{cell:?} in the column {name:?} {why}"))?;
-            members.extend(value.map(|value| format!("{}:{value}", json!(name))));
+            let start = object.len();
+            object.extend((start > 1).then_some(b','));
+            object.extend(prefix.as_bytes());
+            let value = object.len();
+            match self.schema.is_none() && self.notation.is_null(cell) {
+                true => object.extend(b"null"),
+                false => self
+                    .notation
+                    .write(cell, slot, &mut object)
+                    .map_err(|why| format!("{cell:?} in the column {name:?} {why}"))?,
+            }
+            if object.len() == value {
+                object.truncate(start);
+            }
         }
-        Ok(format!("{{{}}}", members.join(",")).into_bytes())
+        object.push(b'}');
+        Ok(object)
     }
 }
 

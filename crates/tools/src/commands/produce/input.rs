@@ -121,7 +121,7 @@ fn split(mut input: impl BufRead, delimiter: &[u8], sink: Sink<'_>) -> io::Resul
         input.consume(count);
         while let Some(at) = finder.find(&rest[searched..]) {
             let mut piece = rest.split_to(searched + at + delimiter.len()).freeze();
-            let lines = line_breaks(&piece);
+            let lines = if delimiter == b"\n" { 1 } else { line_breaks(&piece) };
             piece.truncate(searched + at);
             // As in kcat, an empty line is no record.
             if !piece.is_empty() && !sink(Piece { line, content: Ok(piece) }) {

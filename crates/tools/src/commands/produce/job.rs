@@ -21,6 +21,7 @@ use crate::options::Parsed;
 use crate::outbox::Outbox;
 use crate::output::{complain, stdout};
 use crate::progress;
+use crate::spool::Spool;
 
 /// What becomes of the input.
 pub(super) struct Job {
@@ -39,6 +40,13 @@ pub(super) struct Job {
     pub(super) progress: indicatif::ProgressBar,
     /// How many more to send, if there is a limit.
     left: Option<u64>,
+}
+
+/// Where the records of the lines go.
+enum Target<'a> {
+    Send(&'a Outbox),
+    /// The spool keeps them for later. Without room for it, the file is read again.
+    Check(&'a mut Option<Spool>),
 }
 
 impl Job {
@@ -104,14 +112,34 @@ impl Job {
         let can_be_invalid = self.layout.is_text || self.encoder.is_on();
         if can_be_invalid && file.is_some_and(|it| std::path::Path::new(it).is_file()) {
             let (left, encoder) = (self.left, self.encoder.clone());
-            self.read_lines(None, file).await?;
+            // `--tee` prints the values before their encoding, which the spool does not have.
+            let mut spool = (!self.prints).then(Spool::new);
+            self.read_lines(Target::Check(&mut spool), file).await?;
+            if let Some(spool) = spool {
+                return self.send_spool(outbox, spool).await;
+            }
             (self.left, self.encoder) = (left, encoder);
         }
-        self.read_lines(Some(outbox), file).await
+        self.read_lines(Target::Send(outbox), file).await
     }
 
-    /// Without an outbox, it only checks the lines.
-    async fn read_lines(&mut self, outbox: Option<&Outbox>, file: Option<&str>) -> Outcome {
+    async fn send_spool(&self, outbox: &Outbox, spool: Spool) -> Outcome {
+        let failed = |error| unreadable("the temporary file", &error);
+        for block in spool.blocks().map_err(failed)? {
+            let mut count = 0;
+            for (line, mut record) in block.map_err(failed)? {
+                record.topic.clone_from(&self.template.topic);
+                outbox.send_line(record, line).await?;
+                count += 1;
+            }
+            self.progress.inc(count);
+            // The producer and the signals need this thread too.
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    }
+
+    async fn read_lines(&mut self, mut target: Target<'_>, file: Option<&str>) -> Outcome {
         let (name, mut blocks) =
             (file.unwrap_or("the standard input"), self.layout.clone().open(file)?);
         // The bar would overwrite what a person types, or what the tool prints.
@@ -137,9 +165,13 @@ impl Job {
                 );
             }
             let record = self.read(&content).map_err(invalid)?;
-            let Some(outbox) = outbox else {
-                self.complete(record).map_err(invalid)?;
-                continue;
+            let outbox = match &mut target {
+                Target::Send(outbox) => *outbox,
+                Target::Check(spool) => {
+                    let record = self.complete(record).map_err(invalid)?;
+                    spool.take_if(|spool| spool.push(line, &record).is_err());
+                    continue;
+                }
             };
             self.print(&record)?;
             outbox.send_line(self.complete(record).map_err(invalid)?, line).await?;
@@ -208,7 +240,8 @@ impl Job {
     /// The record of a line, as in kcat.
     fn record(&self, line: &Bytes) -> Record {
         let split = self.key_delimiter.as_ref().and_then(|delimiter| {
-            let at = line.windows(delimiter.len()).position(|window| window == delimiter)?;
+            let at = memchr::memchr_iter(delimiter[0], line)
+                .find(|at| line[*at..].starts_with(delimiter))?;
             Some((&line[..at], &line[at + delimiter.len()..]))
         });
         let (key, value) = split.map_or((None, &line[..]), |(key, value)| (Some(key), value));

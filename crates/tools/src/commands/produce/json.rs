@@ -6,36 +6,31 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use kalda_client::Record;
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use kalda_json::{Part, parts};
 use serde_json::value::RawValue;
 
 use crate::csv_file::text;
 
-type Object<'a> = BTreeMap<String, &'a RawValue>;
 type Header = (String, Option<Bytes>);
-type Decode = fn(&RawValue) -> Result<Option<Bytes>, String>;
+type Decode = fn(Part<'_>) -> Result<Option<Bytes>, String>;
 
-/// The fields of an object in their order, also those with a repeated name.
-struct Fields<'a>(Vec<(String, &'a RawValue)>);
+/// The fields of an object. The last one with a name counts.
+struct Fields<'a>(Vec<Part<'a>>);
 
-impl<'a> Deserialize<'a> for Fields<'a> {
-    fn deserialize<D: Deserializer<'a>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_map(Self(Vec::new()))
-    }
-}
-
-impl<'a> Visitor<'a> for Fields<'a> {
-    type Value = Self;
-
-    fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'a>>(mut self, mut fields: A) -> Result<Self, A::Error> {
-        while let Some(field) = fields.next_entry()? {
-            self.0.push(field);
+impl<'a> Fields<'a> {
+    fn of(text: &'a str) -> Result<Self, String> {
+        match parts(text) {
+            Ok(all) if text.trim_ascii_start().starts_with('{') => Ok(Self(all)),
+            read => Err(no_object(text, read.map_or_else(|error| error.column(), |_| 1))),
         }
-        Ok(self)
+    }
+
+    fn get(&self, name: &str) -> Option<&Part<'a>> {
+        self.0.iter().rfind(|part| part.name.as_deref() == Some(name))
+    }
+
+    fn take(&mut self, name: &str) -> Option<Part<'a>> {
+        self.0.extract_if(.., |part| part.name.as_deref() == Some(name)).last()
     }
 }
 
@@ -45,17 +40,18 @@ const WHOLE_LINES: &str = "Without -J, each line is a value, and --key-field nam
 
 /// The record of a line, with the partition that the line names.
 pub(super) fn record(line: &[u8], template: &Record) -> Result<Record, String> {
-    let (mut fields, mut record) = (object(text(line)?)?, template.clone());
-    let has_exact = fields.keys().any(|name| name.ends_with("_base64"));
+    let (mut fields, mut record) = (Fields::of(text(line)?)?, template.clone());
+    let has_exact =
+        fields.0.iter().flat_map(|part| &part.name).any(|name| name.ends_with("_base64"));
     if has_exact {
         check_unedited(&fields)?;
     }
     // rpk prints a tombstone without `value`.
-    let is_consumed = ["topic", "partition", "offset"].iter().all(|it| fields.contains_key(*it));
+    let is_consumed = ["topic", "partition", "offset"].iter().all(|it| fields.get(it).is_some());
     // `consume` adds the exact bytes of what is not text.
     let mut take = |name: &str| {
-        let shown = fields.remove(name).map(|it| (it, plain as Decode));
-        let exact = has_exact.then(|| fields.remove(&format!("{name}_base64"))).flatten();
+        let shown = fields.take(name).map(|it| (it, plain as Decode));
+        let exact = has_exact.then(|| fields.take(&format!("{name}_base64"))).flatten();
         exact.map(|it| (it, base64 as Decode)).or(shown)
     };
     record.value = match take("payload").or_else(|| take("value")) {
@@ -69,16 +65,17 @@ pub(super) fn record(line: &[u8], template: &Record) -> Result<Record, String> {
     if let Some((all, decode)) = take("headers") {
         record.headers.splice(
             0..0,
-            headers(all, decode)
+            headers(all.json, decode)
                 .ok_or("`headers` must be like {\"name\": \"value\"} or [\"name\", \"value\"]")?,
         );
     }
-    for (name, value) in fields {
+    for Part { name, json, .. } in fields.0 {
+        let name = name.unwrap_or_default();
         let invalid = |_| format!("`{name}` is not a whole number");
         match &*name {
-            "partition" => record.partition = serde_json::from_str(value.get()).map_err(invalid)?,
+            "partition" => record.partition = serde_json::from_str(json).map_err(invalid)?,
             "ts" | "timestamp" => {
-                let ms: Option<i64> = serde_json::from_str(value.get()).map_err(invalid)?;
+                let ms: Option<i64> = serde_json::from_str(json).map_err(invalid)?;
                 record.timestamp = ms.filter(|ms| *ms >= 0);
             }
             name if IGNORED.contains(&name) => {}
@@ -89,15 +86,15 @@ pub(super) fn record(line: &[u8], template: &Record) -> Result<Record, String> {
 }
 
 /// The exact bytes count, so an edit of the text beside them would be lost.
-fn check_unedited(fields: &Object<'_>) -> Result<(), String> {
+fn check_unedited(fields: &Fields<'_>) -> Result<(), String> {
     for name in ["key", "payload", "value", "headers"] {
         let Some((shown, exact)) = fields.get(name).zip(fields.get(&format!("{name}_base64")))
         else {
             continue;
         };
         let is_same = match name {
-            "headers" => headers(shown, plain) == headers(exact, as_shown),
-            _ => plain(shown)? == as_shown(exact)?,
+            "headers" => headers(shown.json, plain) == headers(exact.json, as_shown),
+            _ => plain(shown.clone())? == as_shown(exact.clone())?,
         };
         if !is_same {
             return Err(format!("`{name}` differs from `{name}_base64`. Remove one of them"));
@@ -106,17 +103,26 @@ fn check_unedited(fields: &Object<'_>) -> Result<(), String> {
     Ok(())
 }
 
-fn as_shown(exact: &RawValue) -> Result<Option<Bytes>, String> {
+fn as_shown(exact: Part<'_>) -> Result<Option<Bytes>, String> {
     Ok(base64(exact)?.map(|it| String::from_utf8_lossy(&it).into_owned().into()))
 }
 
-/// The field of a value with this name, or at a path such as `customer.id`: its text, and its JSON.
+/// The field of a value with this name, or at a path such as `customer.id`: its text, and its JSON. The value is sent as it
+/// is, so its other fields only need the syntax of JSON: a string may have half of a surrogate pair.
 pub(super) fn field<'a>(value: &'a [u8], path: &str) -> Result<(Bytes, &'a str), String> {
+    let object = |text: &'a str| {
+        serde_json::from_str::<BTreeMap<String, &RawValue>>(text)
+            .map_err(|error| no_object(text, error.column()))
+    };
     let (mut fields, mut rest) = (object(text(value)?)?, path.strip_prefix("$.").unwrap_or(path));
     let lacks = || format!("it has no value in the field {path:?}");
     loop {
-        if let Some(&found) = fields.get(rest) {
-            return Ok((plain(found)?.filter(|it| !it.is_empty()).ok_or_else(lacks)?, found.get()));
+        if let Some(json) = fields.get(rest).map(|found| found.get()) {
+            let string =
+                json.starts_with('"').then(|| serde_json::from_str::<String>(json)).transpose();
+            let string = string.map_err(|error| error.to_string())?.map(Into::into);
+            let found = plain(Part { name: None, json, string })?;
+            return Ok((found.filter(|it| !it.is_empty()).ok_or_else(lacks)?, json));
         }
         let (outer, inner) = rest.split_once('.').ok_or_else(lacks)?;
         (fields, rest) =
@@ -124,43 +130,39 @@ pub(super) fn field<'a>(value: &'a [u8], path: &str) -> Result<(Bytes, &'a str),
     }
 }
 
-fn object(text: &str) -> Result<Object<'_>, String> {
-    serde_json::from_str(text).map_err(|error| match text.trim_start().starts_with('[') {
+fn no_object(text: &str, column: usize) -> String {
+    match text.trim_start().starts_with('[') {
         true => "it is an array. `jq -c '.[]'` puts each of its objects on one line".to_owned(),
         false => format!(
-            "it is not one JSON object (column {}). `jq -c` puts each object on one line",
-            error.column()
+            "it is not one JSON object (column {column}). `jq -c` puts each object on one line"
         ),
-    })
-}
-
-fn plain(value: &RawValue) -> Result<Option<Bytes>, String> {
-    if !value.get().starts_with(['"', 'n']) {
-        return Ok(Some(value.get().to_owned().into()));
     }
-    let text: Option<String> =
-        serde_json::from_str(value.get()).map_err(|error| error.to_string())?;
-    Ok(text.map(Bytes::from))
 }
 
-fn base64(value: &RawValue) -> Result<Option<Bytes>, String> {
+fn plain(value: Part<'_>) -> Result<Option<Bytes>, String> {
+    let text = value.string.or((value.json != "null").then_some(value.json.into()));
+    Ok(text.map(|text| text.into_owned().into()))
+}
+
+fn base64(value: Part<'_>) -> Result<Option<Bytes>, String> {
     let decoded = plain(value)?.map(|it| BASE64_STANDARD.decode(it).map(Bytes::from));
     decoded.transpose().map_err(|error| format!("it has invalid Base64: {error}"))
 }
 
 /// Reads an object, kcat's names and values in turn, or rpk's objects with `key` and `value`.
-fn headers(all: &RawValue, decode: Decode) -> Option<Vec<Header>> {
-    if let Ok(Fields(named)) = serde_json::from_str(all.get()) {
-        return named.into_iter().map(|(name, it)| Some((name, decode(it).ok()?))).collect();
-    }
-    let items: Option<Vec<&RawValue>> = serde_json::from_str(all.get()).ok()?;
-    let (mut items, mut headers) = (items.into_iter().flatten(), Vec::new());
-    while let Some(item) = items.next() {
-        let (name, value) = match object(item.get()) {
-            Ok(pair) => (*pair.get("key")?, *pair.get("value")?),
-            Err(_) => (item, items.next()?),
+fn headers(json: &str, decode: Decode) -> Option<Vec<Header>> {
+    let items = parts(json).ok().filter(|_| json.starts_with(['{', '[', 'n']))?;
+    let (mut items, mut headers) = (items.into_iter(), Vec::new());
+    while let Some(mut item) = items.next() {
+        let (name, value) = match (item.name.take(), item.json.starts_with('{')) {
+            (Some(name), _) => (name, item),
+            (None, true) => {
+                let mut pair = Fields::of(item.json).ok()?;
+                (pair.take("key")?.string?, pair.take("value")?)
+            }
+            (None, false) => (item.string?, items.next()?),
         };
-        headers.push((serde_json::from_str(name.get()).ok()?, decode(value).ok()?));
+        headers.push((name.into_owned(), decode(value).ok()?));
     }
     Some(headers)
 }

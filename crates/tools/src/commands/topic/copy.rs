@@ -220,6 +220,7 @@ async fn write(mut reader: Reader, shape: &Shape, output: &mut impl Write) -> Ou
     let progress = progress::bar("records");
     progress.set_length(reader.offsets_left());
     writeln!(output, "{}", shape.to_line())?;
+    let mut lines = Vec::new();
     loop {
         let records = match reader.next_of_all().await {
             Ok(Some(records)) => records,
@@ -232,9 +233,12 @@ async fn write(mut reader: Reader, shape: &Shape, output: &mut impl Write) -> Ou
             }
         };
         progress.inc(records.len() as u64);
+        lines.clear();
         for record in records {
-            writeln!(output, "{}", Entry::from(record).to_line())?;
+            Entry::from(record).write(&mut lines)?;
+            lines.push(b'\n');
         }
+        output.write_all(&lines)?;
     }
     if shape.is_counted {
         writeln!(output, "{}", Count(progress.position()).to_line())?;

@@ -1,16 +1,15 @@
 //! The file of `topic import`. It is checked completely before the first record is sent: a part of a
 //! file would be imported twice when the command is repeated.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 
 use kalda_moves::placement::KeySample;
 
 use super::line::{Abort, Count, Entry, Shape};
 use crate::failure::{Failure, Outcome};
 use crate::input::unreadable;
-use crate::random_id::random_uuid;
+use crate::spool::nameless_file;
 
 /// The keys of so many lines show the hash of their producers.
 const SAMPLE_RECORDS: u64 = 1000;
@@ -140,11 +139,7 @@ fn seekable(mut file: File) -> io::Result<File> {
     if file.metadata()?.is_file() {
         return Ok(file);
     }
-    let path = std::env::temp_dir().join(format!("kalda-import-{}", random_uuid()));
-    let mut options = OpenOptions::new();
-    let mut copy = options.read(true).write(true).create_new(true).mode(0o600).open(&path)?;
-    // It has no name any more, so it is gone when this tool ends.
-    std::fs::remove_file(&path)?;
+    let mut copy = nameless_file(&std::env::temp_dir())?;
     io::copy(&mut file, &mut copy)
         .map_err(|error| io::Error::other(format!("{error} (TMPDIR names another directory)")))?;
     copy.flush()?;

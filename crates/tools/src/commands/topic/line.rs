@@ -3,13 +3,17 @@
 //! Keys, values and the values of headers are texts, or null, or `{"base64": …}` if they are not UTF-8.
 
 use std::collections::BTreeMap;
+use std::io::{self, Write as _};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use kalda_client::{ConsumedRecord, Record};
 use kalda_inspect::schema_ids::Origin;
+use kalda_json::Json;
 use serde_json::{Map, Value, json};
+
+use crate::csv_file::utf8;
 
 /// What a new copy of a topic needs.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -70,15 +74,16 @@ impl Shape {
             )
         };
         let line = parse(line).map_err(plain)?;
-        let topic = field(&line, "topic", Value::as_str).map_err(plain)?.to_owned();
-        let configs = field(&line, "configs", Value::as_object).map_err(plain)?;
+        let get = |name| (name, line.get(name));
+        let topic = field(get("topic"), Value::as_str).map_err(plain)?.to_owned();
+        let configs = field(get("configs"), Value::as_object).map_err(plain)?;
         let pair =
             |(name, value): (&String, &Value)| Some((name.clone(), value.as_str()?.to_owned()));
         let configs = configs.iter().map(pair).collect::<Option<_>>();
         let partitions = |value: &Value| value.as_i64()?.try_into().ok();
         Ok(Self {
             topic,
-            partitions: field(&line, "partitions", partitions).map_err(plain)?,
+            partitions: field(get("partitions"), partitions).map_err(plain)?,
             configs: configs.ok_or_else(|| plain("`configs` is invalid".to_owned()))?,
             is_counted: line.get("counted") == Some(&Value::Bool(true)),
             origin: line.get("origin").map(Origin::from_json).unwrap_or_default(),
@@ -103,12 +108,11 @@ fn parse(line: &[u8]) -> Result<Map<String, Value>, String> {
 }
 
 /// The value of a field that must be there.
-fn field<'a, T>(
-    line: &'a Map<String, Value>,
-    name: &str,
-    read: impl FnOnce(&'a Value) -> Option<T>,
+fn field<V, T>(
+    (name, value): (&str, Option<V>),
+    read: impl FnOnce(V) -> Option<T>,
 ) -> Result<T, String> {
-    let value = line.get(name).ok_or_else(|| format!("`{name}` is missing"))?;
+    let value = value.ok_or_else(|| format!("`{name}` is missing"))?;
     read(value).ok_or_else(|| format!("`{name}` is invalid"))
 }
 
@@ -130,69 +134,82 @@ impl From<ConsumedRecord> for Entry {
 }
 
 impl Entry {
-    pub(super) fn to_line(&self) -> String {
+    /// Appends its line, without the line break.
+    pub(super) fn write(&self, line: &mut Vec<u8>) -> io::Result<()> {
         let Record { partition, key, value, headers, timestamp, .. } = &self.record;
-        let mut line =
-            Vec::with_capacity(128 + value.as_ref().map_or(0, |value| value.len() * 5 / 4));
-        let mut add = |start: &str, value: Value| {
-            line.extend(start.as_bytes());
-            serde_json::to_writer(&mut line, &value).expect("a vector takes all bytes");
-        };
-        add("{\"partition\":", (*partition).into());
-        add(",\"offset\":", self.offset.into());
-        add(",\"timestamp\":", (*timestamp).into());
-        add(",\"key\":", to_json(key.as_deref()));
-        add(",\"value\":", to_json(value.as_deref()));
-        if !headers.is_empty() {
-            let header =
-                |(name, value): &(String, Option<Bytes>)| json!([name, to_json(value.as_deref())]);
-            add(",\"headers\":", headers.iter().map(header).collect());
+        let (partition, offset, timestamp) = (json!(partition), self.offset, json!(timestamp));
+        write!(
+            line,
+            "{{\"partition\":{partition},\"offset\":{offset},\"timestamp\":{timestamp},\"key\":"
+        )?;
+        write_json(key.as_deref(), line)?;
+        line.extend(b",\"value\":");
+        write_json(value.as_deref(), line)?;
+        for (at, (name, value)) in headers.iter().enumerate() {
+            line.extend(if at == 0 { ",\"headers\":[[" } else { ",[" }.as_bytes());
+            write_json(Some(name.as_bytes()), line)?;
+            line.push(b',');
+            write_json(value.as_deref(), line)?;
+            line.push(b']');
         }
-        line.push(b'}');
-        String::from_utf8(line).expect("JSON is text")
+        line.write_all(if headers.is_empty() { b"}" } else { b"]}" })
     }
 
     pub(super) fn from_line(line: &[u8]) -> Result<Self, String> {
-        let line = parse(line)?;
-        let header = |pair: &Value| Some((pair[0].as_str()?.to_owned(), from_json(&pair[1])?));
-        let headers = |value: &Value| value.as_array()?.iter().map(header).collect();
-        let partition = |value: &Value| value.as_i64()?.try_into().ok();
+        let line = kalda_json::borrow(utf8(line).ok_or("it is not JSON (no UTF-8)")?);
+        let line = line.map_err(|error| format!("it is not JSON ({error})"))?;
+        let header = |pair: &Json<'_>| {
+            let pair = pair.as_array()?;
+            Some((
+                pair.first()?.as_str()?.to_owned(),
+                from_json(pair.get(1).unwrap_or(&Json::Null))?,
+            ))
+        };
+        let headers = |value: &Json<'_>| value.as_array()?.iter().map(header).collect();
+        let get = |name| (name, line.get(name));
         let record = Record {
             topic: String::new(),
-            partition: Some(field(&line, "partition", partition)?),
-            key: field(&line, "key", from_json)?,
-            value: field(&line, "value", from_json)?,
-            headers: match line.contains_key("headers") {
-                true => field(&line, "headers", headers)?,
-                false => Vec::new(),
+            partition: Some(field(get("partition"), Json::to)?),
+            key: field(get("key"), from_json)?,
+            value: field(get("value"), from_json)?,
+            headers: match get("headers") {
+                (_, None) => Vec::new(),
+                given => field(given, headers)?,
             },
-            timestamp: field(&line, "timestamp", Some)?.as_i64(),
+            timestamp: field(get("timestamp"), Some)?.to(),
         };
-        Ok(Self { offset: field(&line, "offset", Value::as_i64)?, record })
+        Ok(Self { offset: field(get("offset"), Json::to)?, record })
     }
 }
 
-fn to_json(bytes: Option<&[u8]>) -> Value {
-    let Some(bytes) = bytes else { return Value::Null };
-    match std::str::from_utf8(bytes) {
-        Ok(text) => json!(text),
-        Err(_) => json!({ "base64": BASE64_STANDARD.encode(bytes) }),
+fn write_json(bytes: Option<&[u8]>, line: &mut Vec<u8>) -> io::Result<()> {
+    match (bytes, bytes.and_then(utf8)) {
+        (Some(bytes), None) => write!(line, "{{\"base64\":\"{}\"}}", BASE64_STANDARD.encode(bytes)),
+        (_, text) => Ok(serde_json::to_writer(line, &text)?),
     }
 }
 
 /// Bytes or null. The outer `None` is an invalid value.
 #[allow(clippy::option_option, reason = "null is a valid value")]
-fn from_json(value: &Value) -> Option<Option<Bytes>> {
+fn from_json(value: &Json<'_>) -> Option<Option<Bytes>> {
     match value {
-        Value::Null => Some(None),
-        Value::String(text) => Some(Some(Bytes::copy_from_slice(text.as_bytes()))),
-        other => BASE64_STANDARD.decode(other["base64"].as_str()?).ok().map(|it| Some(it.into())),
+        Json::Null => Some(None),
+        Json::String(text) => Some(Some(Bytes::copy_from_slice(text.as_bytes()))),
+        other => {
+            BASE64_STANDARD.decode(other.get("base64")?.as_str()?).ok().map(|it| Some(it.into()))
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn line_of(entry: &Entry) -> String {
+        let mut line = Vec::new();
+        entry.write(&mut line).unwrap();
+        String::from_utf8(line).unwrap()
+    }
 
     #[test]
     fn records_survive_as_lines() {
@@ -201,14 +218,14 @@ mod tests {
         record.timestamp = Some(17);
         let entry =
             Entry { offset: 5, record: record.header("h", None).header("i", Some("ü".into())) };
-        let line = entry.to_line();
+        let line = line_of(&entry);
         assert_eq!(
             line,
             r#"{"partition":2,"offset":5,"timestamp":17,"key":"k\n","value":{"base64":"/wA="},"headers":[["h",null],["i","ü"]]}"#
         );
         assert_eq!(Entry::from_line(line.as_bytes()), Ok(entry));
         let tombstone = r#"{"partition":0,"offset":0,"timestamp":null,"key":"","value":null}"#;
-        assert_eq!(Entry::from_line(tombstone.as_bytes()).unwrap().to_line(), tombstone);
+        assert_eq!(line_of(&Entry::from_line(tombstone.as_bytes()).unwrap()), tombstone);
     }
 
     #[test]
