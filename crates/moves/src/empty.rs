@@ -10,6 +10,7 @@ use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
+use tokio::task::JoinSet;
 
 use crate::error::{refuse, waiting_for};
 use crate::kinds::{self, Change};
@@ -68,16 +69,16 @@ impl Emptying {
     /// # Errors
     /// A partition fails. The text says how many are emptied.
     pub async fn perform(self, admin: &Admin) -> Result<()> {
-        let (Self { topic, ends }, mut emptied) = (&self, BTreeSet::new());
+        let (Self { topic, ends }, mut requests) = (&self, JoinSet::new());
         for leader in BTreeSet::from_iter(topic.partitions.iter().filter_map(|it| it.leader)) {
             let led = topic.partitions.iter().filter(|it| it.leader == Some(leader));
             let led = led
                 .filter_map(|it| ends.get_key_value(&TopicPartition::new(&*topic.name, it.index)));
-            // What fails here is repeated below, which finds a new leader or reports the error.
-            emptied.extend(
-                delete_at(admin, BrokerId(leader), &topic.name, led).await.unwrap_or_default(),
-            );
+            requests.spawn(delete_at(admin.clone(), BrokerId(leader), request(&topic.name, led)));
         }
+        // What fails here is repeated below, which finds a new leader or reports the error.
+        let emptied =
+            BTreeSet::from_iter(requests.join_all().await.into_iter().flatten().flatten());
         let left = ends.iter().filter(|(at, _)| !emptied.contains(&at.partition));
         for (done, (at, end)) in (emptied.len()..).zip(left) {
             let happened = format!(
@@ -91,19 +92,24 @@ impl Emptying {
     }
 }
 
-/// Sends one request for all partitions of a leader, because each request waits for the followers. Returns the
-/// partitions that are emptied.
-async fn delete_at(
-    admin: &Admin,
-    leader: BrokerId,
+/// One request for all partitions of a leader, because each request waits for the followers.
+fn request<'a>(
     topic: &str,
-    ends: impl Iterator<Item = (&TopicPartition, &i64)>,
-) -> kalda_client::Result<BTreeSet<i32>> {
+    ends: impl Iterator<Item = (&'a TopicPartition, &'a i64)>,
+) -> DeleteRecordsRequest {
     let partitions = ends
         .map(|(at, end)| DeleteRecordsPartition { partition_index: at.partition, offset: *end });
     let topics =
         vec![DeleteRecordsTopic { name: topic.to_owned(), partitions: partitions.collect() }];
-    let request = DeleteRecordsRequest { topics, timeout_ms: FOLLOWERS_WAIT_MS };
+    DeleteRecordsRequest { topics, timeout_ms: FOLLOWERS_WAIT_MS }
+}
+
+/// Returns the partitions that are emptied.
+async fn delete_at(
+    admin: Admin,
+    leader: BrokerId,
+    request: DeleteRecordsRequest,
+) -> kalda_client::Result<BTreeSet<i32>> {
     let response = admin.connection(leader).await?.call(&request).await?;
     let results = response.topics.into_iter().flat_map(|it| it.partitions);
     Ok(results

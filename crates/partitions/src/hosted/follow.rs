@@ -20,6 +20,8 @@ pub struct ToFetch {
     pub position: FetchPosition,
     /// The first offset that this replica would have after a crash.
     pub log_start: Offset,
+    /// Whether the log has a later start, which is not on disk yet. The leader may wait for the fetch that confirms it.
+    pub is_saving_start: bool,
     /// Whether there is space for records. Without, the fetch still gets the leader's log start offset, so
     /// that deleted records free space here, too.
     pub has_room: bool,
@@ -144,10 +146,11 @@ impl HostedPartition {
                 // A truncation can move the start back.
                 let log_start = state.saved_start.min(state.log.log_start_offset());
                 state.saved_start = log_start;
-                if log_start < state.log.log_start_offset() {
+                let is_saving_start = log_start < state.log.log_start_offset();
+                if is_saving_start {
                     self.directory().note_unsaved_start();
                 }
-                NextFetch::Ask(ToFetch { position, log_start, has_room: true })
+                NextFetch::Ask(ToFetch { position, log_start, is_saving_start, has_room: true })
             }
             None if is_settled || !state.partition.is_following() => NextFetch::Nothing,
             _ => {

@@ -49,6 +49,8 @@ pub enum Input {
     /// The node has ended, is frozen or cannot be reached. Its followers need not wait for the
     /// fetch timeout. The pre-vote shows whether other voters agree.
     Gone(BrokerId),
+    /// Someone watches the voters. The leader ends their waiting fetches, so that the next ones show which of them run.
+    RollCall,
     /// A flush is complete. Contains the end of the log at the start of the flush.
     Flushed(OffsetAndEpoch),
     /// A snapshot of committed records is on disk. The log begins at its end now.

@@ -187,6 +187,7 @@ impl Quorum {
                 }
             }
             Input::Gone(node) => self.on_gone(node, at),
+            Input::RollCall => self.on_roll_call(at),
             Input::Flushed(up_to) => {
                 self.log.on_flushed(up_to);
                 self.settle_in();

@@ -136,6 +136,14 @@ impl Quorum {
         }
     }
 
+    pub(super) fn on_roll_call(&mut self, at: Moment<'_>) {
+        let Role::Leader(leading) = &mut self.role else { return };
+        let is_voter = |replica: &ReplicaKey| self.log.voters().voter(replica.id).is_some();
+        for (_, parked) in leading.parked.iter_mut().filter(|(replica, _)| is_voter(replica)) {
+            parked.deadline = at.now;
+        }
+    }
+
     /// Responds to waiting fetches that have new data or whose wait time is over.
     pub(super) fn respond_to_parked(&mut self, at: Moment<'_>) -> MonotonicMs {
         let (end, high_watermark) = (self.log.end_offset(), self.high_watermark);

@@ -1,7 +1,7 @@
 //! A change of the voters must leave a majority that is alive.
 
-use kalda_model::BrokerId;
-use kalda_raft::quorum::{Effect, Refusal, Request, ResponseBody};
+use kalda_model::{BrokerId, LeaderEpoch, Offset};
+use kalda_raft::quorum::{Effect, FetchRequest, Input, Refusal, Request, ResponseBody};
 
 use super::one::{One, key, voters};
 use super::{end, fetch};
@@ -53,4 +53,18 @@ fn no_voter_is_added_to_silent_ones() {
     let silent = ResponseBody::SilentVoters(vec![BrokerId(2), BrokerId(3)]);
     assert_eq!(silent_voters(&one, &effects), Some(silent));
     assert_eq!(one.quorum.log().voters().len(), 3);
+}
+
+#[test]
+fn a_roll_call_ends_the_waiting_fetches_of_voters_only() {
+    let mut one = leader();
+    for id in [2, 3, 7] {
+        let (replica, epoch, high_watermark) = (key(id), LeaderEpoch(1), Offset(3));
+        let waiting =
+            FetchRequest { replica, epoch, end: end(3, 1), high_watermark, wait_ms_max: 500 };
+        let effects = one.request(Request::Fetch(waiting));
+        assert_eq!(one.responses(&effects).len(), 0);
+    }
+    let effects = one.input(Input::RollCall);
+    assert_eq!(one.responses(&effects).len(), 2);
 }

@@ -263,6 +263,7 @@ impl QuorumLoop {
             Event::Describe(responder) => {
                 let _gone = responder.send(self.describe());
             }
+            Event::RollCall => self.handle(Input::RollCall),
             Event::SnapshotWritten(written) => self.on_snapshot_written(written),
             Event::Gone(node) => {
                 self.last_dead = Some((node, self.now_ms()));

@@ -24,7 +24,10 @@ use crate::cluster::security::{Caller, author};
 /// An event for the loop.
 pub(super) enum Event {
     /// A request of another node or of a tool.
-    Request { request: Request, responder: oneshot::Sender<QuorumResponse> },
+    Request {
+        request: Request,
+        responder: oneshot::Sender<QuorumResponse>,
+    },
     /// A response of another node.
     Response {
         from: BrokerId,
@@ -33,9 +36,15 @@ pub(super) enum Event {
         nodes: Vec<(BrokerId, HostPort)>,
     },
     /// A request that another node did not receive or respond to.
-    Failed { to: BrokerId, correlation: Correlation },
+    Failed {
+        to: BrokerId,
+        correlation: Correlation,
+    },
     /// The address of a node, as it reported it.
-    Address { node: BrokerId, address: HostPort },
+    Address {
+        node: BrokerId,
+        address: HostPort,
+    },
     /// The log is durable up to this position.
     Flushed(OffsetAndEpoch),
     /// Another thread has performed a change of the log.
@@ -50,6 +59,7 @@ pub(super) enum Event {
     Decide(Command),
     /// A request for the state of the replicas.
     Describe(oneshot::Sender<Description>),
+    RollCall,
     /// The end of writing a metadata snapshot.
     SnapshotWritten(Result<SnapshotId, StorageError>),
     /// Another node of the quorum is dead: it refuses connections, or does not respond.
@@ -59,7 +69,10 @@ pub(super) enum Event {
     /// The leader at this address has another history of this cluster.
     OtherHistory(HostPort),
     /// A broker's connection to the controller broke.
-    BrokerDisconnected { broker: BrokerId, epoch: BrokerEpoch },
+    BrokerDisconnected {
+        broker: BrokerId,
+        epoch: BrokerEpoch,
+    },
     /// A broker is dead.
     BrokerLost(Lost),
     /// This node is about to stop, and must transfer its leadership.
@@ -176,6 +189,11 @@ impl QuorumHandle {
         let (responder, response) = oneshot::channel();
         self.send(Event::Describe(responder));
         response.await.ok()
+    }
+
+    /// See [`Input::RollCall`](kalda_raft::quorum::Input::RollCall).
+    pub(crate) fn call_roll(&self) {
+        self.send(Event::RollCall);
     }
 
     /// Stores the address that a node reported.

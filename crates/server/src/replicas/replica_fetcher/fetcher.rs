@@ -31,6 +31,8 @@ use crate::replicas::Replicas;
 const FLUSH_WAIT: Duration = Duration::from_millis(10);
 /// The same for replicas that catch up. Their writes must not pile up at the disk.
 const CATCH_UP_FLUSH_WAIT: Duration = Duration::from_millis(250);
+/// How long the first fetch waits while a log start offset is being saved.
+const SAVE_WAIT_MS_MIN: i32 = 10;
 /// The first pause after an error; it doubles up to `replica.fetch.backoff.ms`.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 /// The minimum time between two fetches that are cancelled to add a new partition.
@@ -69,6 +71,8 @@ struct Fetcher {
     changed: BTreeSet<Key>,
     /// Partitions that wait for a flush.
     flushing: BTreeSet<Key>,
+    /// Partitions that save a new log start offset, and since when.
+    saving: BTreeMap<Key, Instant>,
     /// Partitions without space for records. They pause after the next response.
     full: BTreeSet<Key>,
     /// Partitions that had an error, and when to retry.
@@ -101,6 +105,7 @@ pub(super) async fn run(replicas: Arc<Replicas>, slot: Slot, inbox: Arc<Inbox>) 
         partitions: BTreeMap::new(),
         changed: BTreeSet::new(),
         flushing: BTreeSet::new(),
+        saving: BTreeMap::new(),
         full: BTreeSet::new(),
         paused: BTreeMap::new(),
         late_reads: BTreeMap::new(),
@@ -232,6 +237,7 @@ impl Fetcher {
     /// Updates the session with the current fetch positions.
     fn look_at_changed(&mut self) {
         for key in std::mem::take(&mut self.changed) {
+            let saving_since = self.saving.remove(&key);
             let Some(partition) = self.partitions.get(&key) else {
                 self.session.forget(key);
                 continue;
@@ -251,6 +257,9 @@ impl Fetcher {
                     let has_room = self.has_room(&partition.hosted);
                     if !has_room {
                         self.full.insert(key);
+                    }
+                    if to_fetch.is_saving_start {
+                        self.saving.insert(key, saving_since.unwrap_or_else(Instant::now));
                     }
                     self.session.ask(key, ToFetch { has_room, ..to_fetch });
                 }
@@ -351,6 +360,11 @@ impl Fetcher {
         if let Some(next) = self.paused.values().min() {
             let left = next.saturating_duration_since(Instant::now()).as_millis();
             max_wait_ms = max_wait_ms.min(i32::try_from(left).unwrap_or(i32::MAX));
+        }
+        // DeleteRecords waits for the fetch after the save. The longer a disk takes, the less this hurries.
+        if let Some(since) = self.saving.values().max() {
+            let taken_ms = i32::try_from(since.elapsed().as_millis()).unwrap_or(i32::MAX);
+            max_wait_ms = max_wait_ms.min(taken_ms.max(SAVE_WAIT_MS_MIN));
         }
         let mut request = FetchRequest {
             max_wait_ms,

@@ -141,7 +141,7 @@ mod tests {
             offset: Offset(offset),
             last_fetched_epoch: LeaderEpoch(1),
         };
-        ToFetch { position, log_start: Offset(0), has_room: true }
+        ToFetch { position, log_start: Offset(0), is_saving_start: false, has_room: true }
     }
 
     fn next(session: &mut Session) -> (i32, Vec<(i32, i64)>, usize) {

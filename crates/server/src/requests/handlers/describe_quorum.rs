@@ -60,6 +60,7 @@ async fn here(cx: &RequestContext) -> DescribeQuorumResponse {
     };
     let mut nodes = Vec::new();
     if description.is_leader {
+        cx.broker.cluster.quorum.call_roll();
         let wall_ms = cx.broker.node.clock.wall_ms();
         let state = |it: &ReplicaProgress| state(it, &description, wall_ms, cx.broker.node.id);
         let (voters, observers): (Vec<_>, Vec<_>) =
