@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kalda_client::{ErrorCode, Offset, TopicPartition, Uuid};
+use kalda_client::{BrokerId, ErrorCode, Offset, TopicPartition, Uuid};
 use kalda_protocol::messages::write_txn_markers::{ImportPartition, ImportResult};
 use kalda_records::{BatchBuilder, BatchOptions, BatchView, IMPORT_STEP_MAX};
 
@@ -21,6 +21,8 @@ use crate::{Error, Result};
 
 /// The size of a request. The leader validates it on an event loop.
 const REQUEST_BYTES: usize = 2 * 1024 * 1024;
+/// The partitions in a request, far below the limit of a small broker.
+pub(crate) const REQUEST_PARTITIONS: usize = 500;
 /// How long a leader may take to find a batch, for example in an object store.
 const STORE_WAIT: Duration = Duration::from_secs(2);
 
@@ -116,16 +118,7 @@ impl Import {
                 (false, false) => return self.foreign(),
                 (true, _) => {}
             }
-            let (topic_id, partition_index) = (self.topic_id, self.name.partition);
-            let (log_end_offset, records) = (self.log_end, pending.concat().into());
-            let import = ImportPartition {
-                topic_id,
-                partition_index,
-                log_end_offset,
-                records,
-                log_start_offset,
-                is_mirrored: false,
-            };
+            let import = self.request(&pending, log_start_offset);
             let result = Retries::default().repeat(|| self.send(&import)).await?;
             if result.log_end_offset < self.log_end {
                 return refuse(format!(
@@ -137,6 +130,73 @@ impl Import {
             if result.is_appended {
                 return Ok(());
             }
+        }
+    }
+
+    /// [`Import::flush`] for many partitions. They share their requests, because each request waits for the followers.
+    pub(crate) async fn flush_all(all: Vec<&mut Self>, log_start_offset: i64) -> Result<()> {
+        let mut requests = Vec::<(BrokerId, Vec<&mut Self>)>::new();
+        let mut alone = Vec::new();
+        for import in all {
+            let leader = import.leaders.of(import.topic_id, import.name.partition);
+            let is_next = import
+                .pending
+                .first()
+                .is_some_and(|first| view(first).next_offset().0 > import.log_end);
+            let Some(leader) = leader.filter(|_| import.is_own && is_next) else {
+                alone.push(import);
+                continue;
+            };
+            let has_room = |others: &[&mut Self]| {
+                let bytes: usize = others.iter().map(|other| other.pending_bytes).sum();
+                others.len() < REQUEST_PARTITIONS && bytes + import.pending_bytes <= REQUEST_BYTES
+            };
+            match requests
+                .iter_mut()
+                .rfind(|(to, _)| *to == leader)
+                .filter(|(_, others)| has_room(others))
+            {
+                Some((_, others)) => others.push(import),
+                None => requests.push((leader, vec![import])),
+            }
+        }
+        for (leader, imports) in requests {
+            let wanted = imports
+                .iter()
+                .map(|import| import.request(&import.pending, log_start_offset))
+                .collect();
+            let results = batches::import(&imports[0].leaders.admin, leader, wanted).await;
+            let mut results = results.unwrap_or_default().into_iter();
+            for import in imports {
+                match results.next().filter(|result| result.is_appended && result.error_code == 0) {
+                    Some(result) => {
+                        (import.pending, import.pending_bytes) = (Vec::new(), 0);
+                        import.log_end = result.log_end_offset;
+                    }
+                    // It continues as after a lost response.
+                    None => alone.push(import),
+                }
+            }
+        }
+        for import in alone {
+            import.flush(log_start_offset).await?;
+        }
+        Ok(())
+    }
+
+    /// The size of the batches that the leader does not have yet.
+    pub(crate) fn pending_bytes(&self) -> usize {
+        self.pending_bytes
+    }
+
+    fn request(&self, batches: &[Bytes], log_start_offset: i64) -> ImportPartition {
+        ImportPartition {
+            topic_id: self.topic_id,
+            partition_index: self.name.partition,
+            log_end_offset: self.log_end,
+            records: batches.concat().into(),
+            log_start_offset,
+            is_mirrored: false,
         }
     }
 

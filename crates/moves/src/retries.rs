@@ -13,6 +13,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(3);
 /// A shorter wait is not worth a warning.
 const QUIET_TIME: Duration = Duration::from_secs(2);
 
+/// When to look again whether something stands still: after the `pause`, or earlier when the quiet time ends.
+pub(crate) fn next_look(pause: Duration, quiet_end: Instant) -> Instant {
+    let now = Instant::now();
+    if quiet_end > now { quiet_end.min(now + pause) } else { now + pause }
+}
+
 #[derive(Debug)]
 pub(crate) struct Retries {
     limit: Duration,

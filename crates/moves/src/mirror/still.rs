@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{CommittedOffsets, OffsetSpec::Latest};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 use super::fence::Fence;
 use super::findings::Finding;
@@ -19,6 +19,7 @@ use super::views::Views;
 use super::{Clusters, MirrorPlan, Problem, bounds, groups, status};
 use crate::error::{refuse, waiting_for};
 use crate::leaders::Offsets;
+use crate::retries::next_look;
 use crate::{Notes, Result};
 
 pub(super) const LOOK_PAUSE: Duration = Duration::from_millis(250);
@@ -75,7 +76,7 @@ pub(super) async fn await_still(
             notes(format!("Waiting, because of this:\n  {lines}"));
             noted = Instant::now();
         }
-        sleep(LOOK_PAUSE).await;
+        sleep_until(next_look(LOOK_PAUSE, since + options.quiet)).await;
     }
 }
 

@@ -17,6 +17,8 @@ use crate::{Error, Result};
 
 /// The size up to which single records are put into one batch again: `batch.size` of Java's producer.
 const BATCH_BYTES: usize = 16 * 1024;
+/// The batches of finished partitions that wait to share requests.
+const PENDING_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 pub(super) struct Merge {
     route: Route,
@@ -57,8 +59,6 @@ struct Target {
     closed: Vec<Bytes>,
     bytes: u64,
     end: i64,
-    /// The end of what the leader has acknowledged.
-    flushed: i64,
 }
 
 impl Merge {
@@ -66,16 +66,16 @@ impl Merge {
     pub(super) async fn begin(
         route: Route,
         sources: Vec<Source>,
-        imports: Vec<Import>,
+        mut imports: Vec<Import>,
         first_offset: i64,
     ) -> Result<Self> {
-        let mut targets = Vec::new();
-        for mut import in imports {
+        for import in &mut imports {
             import.push(empty_batch(first_offset - 1)).await?;
-            import.flush(first_offset).await?;
-            let (import, end) = (Some(import), first_offset);
-            targets.push(Target { import, end, flushed: end, ..Target::default() });
         }
+        Import::flush_all(imports.iter_mut().collect(), first_offset).await?;
+        let target =
+            |import| Target { import: Some(import), end: first_offset, ..Target::default() };
+        let targets = imports.into_iter().map(target).collect();
         Ok(Self::new(route, sources, targets))
     }
 
@@ -128,9 +128,12 @@ impl Merge {
                 next.extend(self.sources[at].peek(cut[at]).await?.map(|time| Reverse((time, at))));
             }
             for target in &mut self.targets {
-                target.flush().await?;
+                target.close().map_err(Error::Refused)?;
+                target.send().await?;
             }
+            self.flush_from(PENDING_BYTES_MAX).await?;
         }
+        self.flush_from(0).await?;
         if self.sources.iter().zip(&self.last().copied).any(|(it, copied)| it.copied != *copied) {
             self.add_checkpoint();
         }
@@ -147,10 +150,20 @@ impl Merge {
                 target.push(moved.into()).await?;
             }
             target.push(empty_batch(target.end)).await?;
-            target.flush().await?;
         }
+        self.flush_from(0).await?;
         self.add_checkpoint();
         Ok(())
+    }
+
+    /// Lets the leaders commit the closed batches, if these have so many bytes.
+    async fn flush_from(&mut self, bytes_min: usize) -> Result<()> {
+        let imports = self.targets.iter_mut().filter_map(|target| target.import.as_mut());
+        let imports = Vec::from_iter(imports.filter(|import| import.pending_bytes() > 0));
+        match imports.iter().map(|import| import.pending_bytes()).sum::<usize>() >= bytes_min {
+            true => Import::flush_all(imports, 0).await,
+            false => Ok(()),
+        }
     }
 
     /// Appends the records of the next batch below `cut` to their new partitions, and returns these.
@@ -246,16 +259,6 @@ impl Target {
             if let Some(import) = &mut self.import {
                 import.push(batch).await?;
             }
-        }
-        Ok(())
-    }
-
-    async fn flush(&mut self) -> Result<()> {
-        self.close().map_err(Error::Refused)?;
-        self.send().await?;
-        if let Some(import) = self.import.as_mut().filter(|_| self.flushed < self.end) {
-            import.flush(0).await?;
-            self.flushed = self.end;
         }
         Ok(())
     }

@@ -19,12 +19,12 @@ use std::time::Duration;
 
 use kalda_client::OffsetSpec::{Earliest, Latest};
 use kalda_client::{Admin, CommittedOffset, TopicPartition, Uuid};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::error::{refuse, waiting_for};
 use crate::hold::Hold;
 use crate::import::Import;
-use crate::retries::Retries;
+use crate::retries::{Retries, next_look};
 use crate::{Error, Notes, Result};
 use copy::{Counts, Merge, Watch};
 use keys::{Disorder, KEYS_MAX, Keys};
@@ -347,7 +347,7 @@ impl Work<'_> {
                 }
                 return Ok(look.obstacles);
             }
-            sleep(LOOK_PAUSE).await;
+            sleep_until(next_look(LOOK_PAUSE, since + QUIET)).await;
         }
     }
 

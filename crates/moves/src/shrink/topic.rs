@@ -8,17 +8,15 @@ use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::calls::copies;
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
-use kalda_protocol::messages::write_txn_markers::{
-    ImportPartition, ImportResult, WriteTxnMarkersRequest,
-};
+use kalda_protocol::messages::write_txn_markers::{ImportPartition, WriteTxnMarkersRequest};
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::route::Positions;
 use super::source::{Grain, Source};
 use crate::error::{check, refuse, waiting_for};
 use crate::hold::Needs;
-use crate::import::empty_batch;
+use crate::import::{REQUEST_PARTITIONS, empty_batch};
 use crate::leaders::Leaders;
 use crate::query::{self, Consumers, Query};
 use crate::retries::Retries;
@@ -29,6 +27,8 @@ const BUFFER_BYTES: usize = 64 * 1024 * 1024;
 /// A consumer that assigns its partitions itself is no member, and shows only by its commits. This is a
 /// little more than the default of `auto.commit.interval.ms`.
 const COMMIT_WAIT: Duration = Duration::from_secs(6);
+/// After this time, another broker may have become the leader.
+const LEADER_WAIT: Duration = Duration::from_secs(1);
 
 pub(super) struct Topic {
     pub(super) leaders: Arc<Leaders>,
@@ -198,8 +198,19 @@ impl Topic {
 
     pub(super) async fn producers(&self) -> Result<Producers> {
         let mut all = Producers { by_partition: Vec::new(), open: Vec::new() };
+        let mut described = BTreeMap::new();
+        for (leader, some) in self.by_leader(0..self.count()) {
+            let Some(leader) = leader else { continue };
+            let names = Vec::from_iter(some.into_iter().map(|at| self.partition(at)));
+            let call = self.admin().describe_producers_at(leader, &names);
+            described.extend(timeout(LEADER_WAIT, call).await.into_iter().flatten().flatten());
+        }
         for name in (0..self.count()).map(|at| self.partition(at)) {
-            let known = self.admin().describe_producers(&name, None).await;
+            // This call finds a new leader, or reports the error.
+            let known = match described.remove(&name) {
+                Some(Ok(known)) => Ok(known),
+                _ => self.admin().describe_producers(&name, None).await,
+            };
             let known = known.map_err(Error::about(&name))?;
             let open = known.iter().find(|it| it.current_txn_start_offset >= 0);
             all.open.extend(open.map(|it| {
@@ -213,24 +224,19 @@ impl Topic {
     /// Ends each log that is empty after offset 0. Its consumers then have a position that differs
     /// from a request for the beginning.
     pub(super) async fn leave_offset_zero(&self, ends: &Positions) -> Result<()> {
-        for (at, _) in ends.iter().enumerate().filter(|(_, end)| **end == 0) {
-            let import = ImportPartition { records: empty_batch(0), ..self.import_of(at) };
-            Retries::default().repeat(|| self.import(&import)).await?;
-        }
-        Ok(())
+        let empty = Vec::from_iter((0..ends.len()).filter(|at| ends[*at] == 0));
+        let import = ImportPartition { records: empty_batch(0), ..ImportPartition::default() };
+        Retries::default().repeat(|| self.import(&empty, &import)).await.map(drop)
     }
 
     /// The committed ends of the logs, once all brokers have seen the pause.
     pub(super) async fn final_ends(&self, staging: &str) -> Result<Positions> {
         Retries::default().repeat(|| self.is_paused_everywhere(staging)).await?;
-        let mut ends = Positions::new();
-        for at in 0..self.count() {
-            // A leader refuses this while producers may write.
-            let look =
-                ImportPartition { log_end_offset: -1, is_mirrored: true, ..self.import_of(at) };
-            ends.push(Retries::default().repeat(|| self.import(&look)).await?.log_end_offset);
-        }
-        Ok(ends)
+        // A leader refuses this while producers may write.
+        let look =
+            ImportPartition { log_end_offset: -1, is_mirrored: true, ..ImportPartition::default() };
+        let all = Vec::from_iter(0..self.count());
+        Retries::default().repeat(|| self.import(&all, &look)).await
     }
 
     /// The staging topics of the pauses that a broker has seen.
@@ -252,26 +258,52 @@ impl Topic {
         Ok(())
     }
 
-    fn import_of(&self, at: usize) -> ImportPartition {
-        let (topic_id, partition_index) = (self.described.id, at as i32);
-        ImportPartition { topic_id, partition_index, ..ImportPartition::default() }
+    /// The partitions for each request, with their leader if they have one.
+    fn by_leader(
+        &self,
+        partitions: impl Iterator<Item = usize>,
+    ) -> Vec<(Option<BrokerId>, Vec<usize>)> {
+        let mut led = BTreeMap::<_, Vec<_>>::new();
+        partitions.for_each(|at| {
+            led.entry(self.leaders.of(self.described.id, at as i32)).or_default().push(at)
+        });
+        let requests = led.iter().flat_map(|(leader, all)| {
+            all.chunks(REQUEST_PARTITIONS).map(|some| (*leader, some.to_vec()))
+        });
+        requests.collect()
     }
 
-    async fn import(&self, import: &ImportPartition) -> Result<ImportResult> {
-        let name = self.partition(import.partition_index as usize);
+    /// Sends the same import to these partitions, and returns their ends in the order of their indexes.
+    async fn import(&self, partitions: &[usize], import: &ImportPartition) -> Result<Positions> {
         let attempt = async {
-            let leader = self.leaders.of(import.topic_id, import.partition_index);
-            let leader = leader.ok_or_else(|| waiting_for(format!("a leader of {name}")))?;
-            let request = WriteTxnMarkersRequest {
-                kalda_imports: vec![import.clone()],
-                ..Default::default()
-            };
-            let mut response = self.admin().connection(leader).await?.call(&request).await?;
-            let result = response.kalda_imports.pop();
-            let result = result.filter(|it| it.error_code != ErrorCode::PolicyViolation.code());
-            let result = result.ok_or_else(|| waiting_for(format!("the leader of {name}")))?;
-            check(result.error_code, result.error_message.clone()).map_err(Error::about(&name))?;
-            Ok(result)
+            let mut ends = BTreeMap::new();
+            for (leader, some) in self.by_leader(partitions.iter().copied()) {
+                let leader = leader.ok_or_else(|| {
+                    waiting_for(format!("a leader of {}", self.partition(some[0])))
+                })?;
+                let of = |at: &usize| ImportPartition {
+                    topic_id: self.described.id,
+                    partition_index: *at as i32,
+                    ..import.clone()
+                };
+                let request = WriteTxnMarkersRequest {
+                    kalda_imports: some.iter().map(of).collect(),
+                    ..Default::default()
+                };
+                let response = self.admin().connection(leader).await?.call(&request).await?;
+                let mut results = response.kalda_imports.into_iter();
+                for at in some {
+                    let name = self.partition(at);
+                    let result = results
+                        .next()
+                        .filter(|result| result.error_code != ErrorCode::PolicyViolation.code());
+                    let result =
+                        result.ok_or_else(|| waiting_for(format!("the leader of {name}")))?;
+                    check(result.error_code, result.error_message).map_err(Error::about(&name))?;
+                    ends.insert(at, result.log_end_offset);
+                }
+            }
+            Ok(ends.into_values().collect())
         };
         let outcome = attempt.await;
         if outcome.as_ref().is_err_and(Error::is_retriable) {
