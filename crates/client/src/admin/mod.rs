@@ -158,7 +158,8 @@ impl Admin {
     /// # Errors
     /// The client does not know the broker, or cannot reach it.
     pub async fn connection(&self, broker: BrokerId) -> Result<Arc<Connection>> {
-        if self.cluster.with_metadata(|metadata| metadata.nodes.is_empty()) {
+        // The metadata may be from a moment at which the broker was fenced.
+        if !self.cluster.with_metadata(|metadata| metadata.nodes.contains_key(&broker.0)) {
             self.nodes().await?;
         }
         self.cluster.node(broker).await
