@@ -151,6 +151,13 @@ impl Schema {
         schema.message_name(schema.message_of(position, &mut data).filter(|it| Some(*it) != first)?)
     }
 
+    /// In the record of the field `outer`, the fields that have a default or cannot be null. Only Avro tells that.
+    #[must_use]
+    pub fn filled_fields(&self, outer: &str) -> Option<Vec<&str>> {
+        let Parsed::Avro(schema) = &self.0 else { return None };
+        Some(schema.filled_fields(outer))
+    }
+
     /// The columns of a [`message`](Self::message).
     ///
     /// # Errors

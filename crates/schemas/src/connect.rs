@@ -17,6 +17,9 @@ const DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
 /// What Connect's converter for Avro declares if it does not know the digits of a decimal.
 const UNKNOWN_DIGITS: u32 = 64;
 
+/// The property of an Avro field whose column has a default.
+pub(crate) const HAS_DEFAULT: &str = "connect.has.default";
+
 /// A key or a value with its schema.
 #[derive(Debug)]
 pub struct SelfDescribed {
@@ -43,6 +46,23 @@ impl SelfDescribed {
     /// The schema is invalid, or exceeds a limit.
     pub fn avro_schema(&self) -> Result<Schema, String> {
         Schema::parse(Format::Avro, &Records::default().plain(&self.schema)?.to_string(), &[])
+    }
+
+    /// A column in which this event of Debezium may have the default in place of NULL.
+    ///
+    /// Outside of snapshots, Debezium leaves `source.snapshot` null. So its default shows that the converter replaces nulls.
+    #[must_use]
+    pub fn replaced_null(&self) -> Option<&str> {
+        let inner = |name: &'static str| {
+            fields(&self.schema).filter(move |(own, _)| *own == name).flat_map(|(_, of)| fields(of))
+        };
+        let may_be_replaced =
+            |schema: &Value| schema["optional"] == true && !schema["default"].is_null();
+        let is_replacing = self.payload["source"]["snapshot"].as_str() == Some("false")
+            && inner("source").any(|(name, schema)| name == "snapshot" && may_be_replaced(schema));
+        let column =
+            is_replacing.then(|| inner("after").find(|(_, schema)| may_be_replaced(schema)));
+        column?.map(|(name, _)| name)
     }
 
     /// The payload in Avro's binary encoding.
@@ -116,7 +136,12 @@ impl Records {
         self.names.insert(definition, full_name.clone());
         limits::check_parts(self.names.len())?;
         let field = |(field, schema): &(&str, &Value)| {
-            Ok(json!({"name": field, "type": self.nullable(schema).map_err(json::at(field))?}))
+            let mut own =
+                json!({"name": field, "type": self.nullable(schema).map_err(json::at(field))?});
+            if !schema["default"].is_null() {
+                own[HAS_DEFAULT] = true.into();
+            }
+            Ok(own)
         };
         let fields = all.iter().map(field).collect::<Result<Vec<_>, String>>()?;
         Ok(json!({"type": "record", "name": full_name, "connect.name": name, "fields": fields}))

@@ -4,6 +4,7 @@
 
 use super::{Avro, Kind, split};
 use crate::columns::{Cell, Cells, Field, Room, Type};
+use crate::connect::HAS_DEFAULT;
 use crate::{time, varint};
 
 /// The most digits that a column of decimals has.
@@ -11,6 +12,12 @@ const DIGITS_MAX: u32 = 38;
 /// The most bytes and places of a decimal that becomes text. The work grows with the square of the bytes.
 const NUMBER_SIZE_MAX: usize = 1000;
 const DAY_MICROS: i64 = 86_400_000_000;
+/// Debezium's timestamps from here on stand for infinity, in either direction.
+const INFINITE: u64 = 9_223_372_036_825_200_000;
+/// PostgreSQL's last date. Debezium's number for infinity is higher.
+const DAYS_MAX: i64 = 2_145_042_905;
+/// Its number for the opposite.
+const MINUS_INFINITE_DAYS: i64 = -2_147_472_691;
 
 /// How a value is read.
 #[derive(Debug)]
@@ -31,8 +38,10 @@ pub(crate) enum Step {
     Decimal(Option<usize>, u32),
     /// A decimal as text, with the size of a fixed type and the scale. Without a scale, the data begins with one.
     Number(Option<usize>, Option<usize>),
-    /// Debezium's milliseconds. Its numbers for infinity are too large for microseconds.
-    Millis,
+    /// Debezium's timestamp, with the microseconds of its unit. Readers have other numbers for infinity.
+    Moment(i64),
+    /// The same for its date.
+    Day,
     /// Debezium's timestamp as text.
     Zoned,
     Uuid,
@@ -101,6 +110,22 @@ impl Avro {
             }
         }
         data.is_empty().then_some(())
+    }
+
+    /// See [`Schema::filled_fields`](crate::Schema::filled_fields).
+    pub(crate) fn filled_fields(&self, outer: &str) -> Vec<&str> {
+        let fields = |index: usize| match &self.types[index].kind {
+            Kind::Record(fields) => &fields[..],
+            _ => &[],
+        };
+        let is_filled = |field: &&super::Field| {
+            !matches!(self.types[field.index].kind, Kind::Union(_))
+                || field.default.as_ref().is_some_and(|default| !default.is_null())
+                || field.notes.properties.get(HAS_DEFAULT).is_some()
+        };
+        let outer = fields(self.root).iter().filter(|field| field.name == outer);
+        let inner = outer.flat_map(|field| self.alternatives(field.index)).flat_map(fields);
+        inner.filter(is_filled).map(|field| field.name.as_str()).collect()
     }
 
     fn root_branch(&self, message: usize) -> Option<usize> {
@@ -241,11 +266,11 @@ impl Avro {
         let name = own.notes.properties.get("connect.name").and_then(|it| it.as_str());
         let name = name.unwrap_or(own.name()).strip_prefix("io.debezium.").unwrap_or_default();
         Some(match (&own.kind, name) {
-            (Kind::Int, "time.Date") => (Type::Date, Step::Int),
+            (Kind::Int, "time.Date") => (Type::Date, Step::Day),
             (Kind::Int, "time.Time") => (Type::Long, Step::Long(1000, 1)),
             (Kind::Long, "time.NanoTime") => (Type::Long, Step::Long(1, 1000)),
-            (Kind::Long, "time.Timestamp") => (Type::LocalTimestamp, Step::Millis),
-            (Kind::Long, "time.MicroTimestamp") => (Type::LocalTimestamp, Step::Long(1, 1)),
+            (Kind::Long, "time.Timestamp") => (Type::LocalTimestamp, Step::Moment(1000)),
+            (Kind::Long, "time.MicroTimestamp") => (Type::LocalTimestamp, Step::Moment(1)),
             (Kind::Long, "time.NanoTimestamp") => (Type::LocalTimestamp, Step::Long(1, 1000)),
             (Kind::Text, "time.ZonedTimestamp") => (Type::Timestamp, Step::Zoned),
             (Kind::Record(fields), "data.VariableScaleDecimal")
@@ -331,11 +356,19 @@ impl Avro {
                 let scale = scale.map_or_else(|| integer(data), |it| it.try_into().ok())?;
                 return out.binary(number(bytes(data, *fixed)?, scale)?.as_bytes());
             }
-            Step::Millis => Cell::Integer(integer(data)?.saturating_mul(1000).max(-i64::MAX)),
+            Step::Moment(unit) => Cell::Integer(match integer(data)?.saturating_mul(*unit) {
+                micros if micros.unsigned_abs() >= INFINITE => micros.signum() * i64::MAX,
+                micros => micros,
+            }),
+            Step::Day => Cell::Integer(match i32::try_from(integer(data)?).ok()?.into() {
+                MINUS_INFINITE_DAYS => (-i32::MAX).into(),
+                days if days > DAYS_MAX => i32::MAX.into(),
+                days => days,
+            }),
             Step::Zoned => Cell::Integer(match str::from_utf8(bytes(data, None)?).ok()? {
                 "infinity" => i64::MAX,
                 "-infinity" => -i64::MAX,
-                text => time::parse_micros(text)?,
+                text => time::parse_micros(text).or_else(|| far_micros(text))?,
             }),
             Step::Uuid => return out.text(crate::Guid(array(data)?).to_string().as_bytes()),
             Step::Enum(symbols) => return out.binary(symbols.get(size(data)?)?.as_bytes()),
@@ -437,6 +470,14 @@ fn array<const N: usize>(data: &mut &[u8]) -> Option<[u8; N]> {
 fn bytes<'a>(data: &mut &'a [u8], fixed: Option<usize>) -> Option<&'a [u8]> {
     let size = fixed.or_else(|| size(data))?;
     data.split_off(..size)
+}
+
+/// A time whose year has a sign, as Java writes those before 0 and after 9999. The calendar repeats every 400 years.
+fn far_micros(text: &str) -> Option<i64> {
+    let (year, rest) = text.split_at(text.get(1..)?.find('-')? + 1);
+    let year: i64 = year.parse().ok()?;
+    let near = time::parse_micros(&format!("{:04}{rest}", year.rem_euclid(400)))?;
+    year.div_euclid(400).checked_mul(146_097 * DAY_MICROS)?.checked_add(near)
 }
 
 /// `None` if the number has more digits than its type.

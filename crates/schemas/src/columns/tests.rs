@@ -156,6 +156,20 @@ fn what_connect_writes_in_avro_gets_times_and_numbers() {
         "fields": [{"name": "scale", "type": "int"}, {"name": "value", "type": "bytes"}]}"#;
     for (schema, json, kind, shown) in [
         (time("int", "Date"), "3", Type::Date, "3"),
+        (time("int", "Date"), "2146033979", Type::Date, "2147483647"),
+        (time("int", "Date"), "-2147472691", Type::Date, "-2147483647"),
+        (
+            time("long", "MicroTimestamp"),
+            "-9223372036854775808",
+            Type::LocalTimestamp,
+            "-9223372036854775807",
+        ),
+        (
+            time("string", "ZonedTimestamp"),
+            r#""-0043-03-15T00:00:00Z""#,
+            Type::Timestamp,
+            "-63517824000000000",
+        ),
         (time("long", "Timestamp"), "3", Type::LocalTimestamp, "3000"),
         (time("long", "MicroTimestamp"), "3", Type::LocalTimestamp, "3"),
         (
