@@ -30,7 +30,7 @@ impl Controller<'_> {
             && filter.is_some_and(|it| it.hides_updates())
         {
             return refuse(format!(
-                "With {ROWS}=latest, the table would keep a row whose new value does not match. Add else=tombstone to {VIEW_FILTER}."
+                "With {ROWS}=latest, the table would keep a row whose new record does not match. Add else=tombstone to {VIEW_FILTER}."
             ));
         }
         let Some(name) = table_of(topic, new)

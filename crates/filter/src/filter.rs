@@ -59,7 +59,9 @@ impl Filter {
     /// Whether a key's new value can be hidden, so that its old value looks current.
     #[must_use]
     pub fn hides_updates(&self) -> bool {
-        !self.has_tombstones && self.query.terms.iter().any(|it| it.side() == Some(Side::Value))
+        let can_change =
+            |term: &Term| term.side() == Some(Side::Value) || matches!(term.test, Test::Header(..));
+        !self.has_tombstones && self.query.terms.iter().any(can_change)
     }
 
     /// Whether a broker that does not decode records would show too much, or could not parse the filter.

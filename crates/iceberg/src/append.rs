@@ -1,6 +1,8 @@
 //! The writer. One turn brings one table up to the records that were committed when the turn began.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
 use std::time::Duration;
 
 use kalda_client::admin::TopicRef;
@@ -11,10 +13,13 @@ use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::Instant;
 
+use crate::alterations::{SHAPES, Shapes};
 use crate::catalog::directory;
 use crate::commit::Change;
 use crate::convert::{Converter, Own};
+use crate::deletes::{DeleteFiles, Deletes};
 use crate::grace::Grace;
+use crate::index::{Index, Scratch};
 use crate::manifests::DataFile;
 use crate::metadata::{ORIGINS, Update};
 use crate::reading::{self, Logs, Reading};
@@ -23,7 +28,7 @@ use crate::state::{self, BadRows, DIVERGED, Offsets, Position, Positions};
 use crate::unread::Unread;
 use crate::upkeep::{SNAPSHOTS_MAX, UNLOCKED_BYTES_MAX};
 use crate::warehouse::{Table, missing};
-use crate::{Error, Listed, Result, Warehouse, compaction};
+use crate::{Error, Listed, Result, Retention, Warehouse, compaction, damaged, pause};
 
 /// A turn commits after this time, so that a long backlog does not stop the other tables.
 const TURN_MAX: Duration = Duration::from_secs(10);
@@ -60,6 +65,10 @@ pub struct Wish {
     pub settings: Settings,
     /// The value of `iceberg.locations` of the source.
     pub locations: Vec<String>,
+    /// Whether it is a view that can hide the new value of a key.
+    pub hides_updates: bool,
+    /// What all brokers can read.
+    pub delete_files: DeleteFiles,
 }
 
 /// The outcome of a turn.
@@ -72,7 +81,6 @@ pub struct Progress {
 }
 
 /// Writes any number of tables. Turns of different tables can wait for the store together.
-#[derive(Debug)]
 pub struct Writer {
     client: Client,
     /// It also reads behind open transactions.
@@ -82,6 +90,15 @@ pub struct Writer {
     memory: tokio::sync::Mutex<()>,
     /// By topic id.
     reached: Mutex<BTreeMap<String, Reached>>,
+    /// What the turns have read from the tables, by topic id. A turn takes its own out.
+    cached: Mutex<BTreeMap<String, (Index, Deletes)>>,
+    scratch: Box<Scratch>,
+}
+
+impl std::fmt::Debug for Writer {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("Writer").finish_non_exhaustive()
+    }
 }
 
 /// Where the last turn has left a table.
@@ -97,6 +114,10 @@ struct Reached {
     grace: Grace,
     /// Whether the removal of old rows has more to do.
     has_old_rows: bool,
+    /// The same for the rewriting of files with deleted rows.
+    has_deleted_rows: bool,
+    /// When the retention of an earlier topic's table is due.
+    retention_due_ms: i64,
     /// When files were last compared with their checksums, and the last of them.
     scrubbed_ms: Option<i64>,
     scrubbed: String,
@@ -136,6 +157,8 @@ impl Writer {
             uncommitted,
             memory: tokio::sync::Mutex::default(),
             reached: Mutex::default(),
+            cached: Mutex::default(),
+            scratch: Box::new(|_| tempfile::tempfile()),
         })
     }
 
@@ -143,6 +166,16 @@ impl Writer {
     #[must_use]
     pub fn with_registry(self, registry: Schemas) -> Self {
         Self { registry, ..self }
+    }
+
+    /// Keeps the indexes of keys elsewhere than in the system's temporary directory. `create` returns a file without a
+    /// name for at most so many bytes.
+    #[must_use]
+    pub fn with_scratch(
+        self,
+        create: impl Fn(u64) -> io::Result<File> + Send + Sync + 'static,
+    ) -> Self {
+        Self { scratch: Box::new(create), ..self }
     }
 
     /// Creates the table if that is needed, adds the new records, and does the upkeep that is due.
@@ -160,6 +193,7 @@ impl Writer {
     /// Forgets a topic that has no table here anymore.
     pub fn forget(&self, wish: &Wish) {
         self.reached.lock().remove(&wish.topic_id);
+        self.cached.lock().remove(&wish.topic_id);
     }
 
     /// The first offset of each partition that the table lacked after its last good turn.
@@ -177,7 +211,8 @@ impl Writer {
     /// Whether the last turn has left rows that are due for removal.
     #[must_use]
     pub fn has_old_rows(&self, wish: &Wish) -> bool {
-        self.reached(wish).has_old_rows
+        let reached = self.reached(wish);
+        reached.has_old_rows || reached.has_deleted_rows
     }
 
     /// The oldest transaction that has stopped more than one turn.
@@ -206,7 +241,17 @@ impl Writer {
                 create(&self.client, warehouse, wish, &logs).await?
             }
         };
-        let outcome = self.work(&mut table, wish, partitions, reached).await;
+        // The table of a deleted topic can block a new topic of the same name.
+        let now_ms = warehouse.now_ms();
+        if state::is_of_earlier_topic(&table, wish) && reached.retention_due_ms <= now_ms {
+            let pause_ms = table.retain().await?.unwrap_or(EXPIRY_MS_MAX).min(EXPIRY_MS_MAX);
+            reached.retention_due_ms = now_ms + pause_ms;
+        }
+        let (mut index, deletes) = self.cached.lock().remove(&wish.topic_id).unwrap_or_default();
+        table.deletes = deletes;
+        let outcome = self.work(&mut table, wish, partitions, reached, &mut index).await;
+        let cached = (index, std::mem::take(&mut table.deletes));
+        self.cached.lock().insert(wish.topic_id.clone(), cached);
         reached.bad_rows =
             state::positions(&table, wish).map(|it| BadRows::of(&table, &it)).unwrap_or_default();
         match outcome {
@@ -231,12 +276,14 @@ impl Writer {
         wish: &Wish,
         partitions: i32,
         reached: &mut Reached,
+        index: &mut Index,
     ) -> Result<Progress> {
         let (positions, is_first) = (state::positions(table, wish)?, reached.expired_ms.is_none());
         table.warehouse.mend(&table.name, &table.version).await?;
         if is_first {
             table.remember_folder(&wish.source).await?;
         }
+        table.note_retention(Retention::of(&wish.settings)).await?;
         table.check_rollback(wish.settings.errors).await?;
         let now_ms = table.warehouse.now_ms();
         let mut is_due = reached.is_expiry_due(table, &wish.settings, now_ms);
@@ -262,10 +309,16 @@ impl Writer {
             let _held = self.memory.lock().await;
             reading::check_is_same(&self.client, &logs, &positions).await?;
         }
-        let (progress, stop) = self.append(table, wish, &logs, positions).await?;
+        let (progress, stop) = self.append(table, wish, &logs, positions, index).await?;
         if progress.rows > 0 || is_first {
             table.merge(&self.memory).await?;
         }
+        // A backlog would soon delete the copied rows.
+        let is_settled = wish.settings.rows == tables::Rows::Latest && progress.lag == 0;
+        let may_have_more = progress.rows > 0 || is_first || reached.has_deleted_rows;
+        reached.has_deleted_rows = is_settled
+            && may_have_more
+            && !table.thin(index, wish.delete_files, &self.memory).await?;
         if is_due {
             reached.expire(table, &wish.settings, now_ms).await?;
         }
@@ -299,16 +352,26 @@ impl Writer {
         wish: &Wish,
         logs: &Logs,
         before: Positions,
+        index: &mut Index,
     ) -> Result<(Progress, Option<Error>)> {
         let schema = table.version.metadata.schema()?;
         let is_latest = wish.settings.rows == tables::Rows::Latest;
-        if is_latest && !reading::lags(logs, &before).is_empty() {
-            table.check_can_replace().await?;
+        let (end, lag) = (Instant::now() + TURN_MAX, reading::lags(logs, &before).values().sum());
+        let has_changes = is_latest && lag > 0;
+        if has_changes {
+            check_shows_updates(wish)?;
+            index.list(table).await?;
+            table.deletes.check_are_own()?;
         }
-        let end = Instant::now() + TURN_MAX;
         let held = self.memory.lock().await;
+        if has_changes && !index.fill(table, &self.scratch, end).await? {
+            return Ok((Progress { rows: 0, lag }, None));
+        }
+        let shapes = table.property(SHAPES).map(serde_json::from_str::<Shapes>).transpose();
+        let (shapes, bad_rows) =
+            (shapes.map_err(damaged(SHAPES))?.unwrap_or_default(), BadRows::of(table, &before));
         let mut converter =
-            Converter::new(wish, &self.registry, schema.clone(), BadRows::of(table, &before))?;
+            Converter::new(wish, &self.registry, schema.clone(), bad_rows, shapes.clone())?;
         let mut rows = Rows { positions: before.clone(), ..Rows::default() };
         let reading = Reading::after(&self.client, wish, logs, &mut rows.positions)?;
         let mut owed = state::owed(table, logs, &before);
@@ -330,11 +393,11 @@ impl Writer {
         }
         let lag = reading::lags(logs, &rows.positions).values().sum();
         let progress = Progress { rows: rows.count, lag };
-        let change = match is_latest && rows.positions != before {
+        let change = match has_changes && rows.positions != before {
             true => {
                 let unread =
                     Unread::find(&self.uncommitted, logs, &rows.positions, &mut converter).await?;
-                table.replace(converter.keys, rows.files, &unread).await?
+                table.replace(index, converter.keys, rows.files, &unread, wish.delete_files).await?
             }
             false => Change { added: rows.files, ..Change::default() },
         };
@@ -347,6 +410,9 @@ impl Writer {
                 properties.extend(table.as_last_append());
                 properties
                     .insert(state::BAD_ROWS.to_owned(), json!(converter.bad_rows).to_string());
+            }
+            if converter.shapes != shapes {
+                properties.insert(SHAPES.to_owned(), json!(converter.shapes).to_string());
             }
             if converter.schema.origins != schema.origins {
                 properties.insert(ORIGINS.to_owned(), json!(converter.schema.origins).to_string());
@@ -483,9 +549,17 @@ async fn create<'a>(
     }
     let base = warehouse.hadoop_url.as_deref();
     let location = warehouse.url_like(base.unwrap_or_default(), &directory(&name));
-    Ok(Table {
-        version: warehouse.create(&name, location, &schema, properties).await?,
-        warehouse,
-        name,
-    })
+    let version = warehouse.create(&name, location, &schema, properties).await?;
+    Ok(warehouse.table(name, version))
+}
+
+/// The controller refuses such a view, but 0.1.1 has accepted terms about headers.
+fn check_shows_updates(wish: &Wish) -> Result<()> {
+    if wish.hides_updates {
+        return pause(format!(
+            "the view hides the records that delete or change a key. Add else=tombstone to its view.filter, and set {} to a new name",
+            tables::TABLE
+        ));
+    }
+    Ok(())
 }

@@ -64,8 +64,8 @@ impl Table<'_> {
             schema_id: schema["schema-id"].as_i64(),
             other: Map::new(),
         };
-        let is_merge = change.is_merge;
-        let (mut all, mut open) = self.rearrange(change, snapshot.snapshot_id).await?;
+        let Change { added, removed, is_merge } = change;
+        let (mut all, mut open) = self.rearrange(added, &removed, snapshot.snapshot_id).await?;
         snapshot.summary = summary(&all, &open);
         if is_merge {
             // Readers of changes pass over it.
@@ -90,8 +90,11 @@ impl Table<'_> {
         }
         let list = manifests::write_list(&snapshot, &all).map_err(Error::Paused)?;
         self.warehouse.bucket.put(&list_key, list.into()).await?;
+        let (parent_id, id) = (snapshot.parent_snapshot_id, snapshot.snapshot_id);
         update.snapshot = Some(snapshot);
-        self.update(&update).await
+        self.update(&update).await?;
+        self.deletes.on_commit(parent_id, id, &removed);
+        Ok(())
     }
 
     pub(crate) async fn update(&mut self, update: &Update) -> Result<()> {
@@ -102,21 +105,20 @@ impl Table<'_> {
     /// Returns the manifests that stay as they are, and the entries for new ones.
     async fn rearrange(
         &self,
-        change: Change,
+        added: Vec<DataFile>,
+        removed: &BTreeSet<String>,
         snapshot_id: i64,
     ) -> Result<(Vec<Manifest>, Vec<Entry>)> {
         let (mut kept, mut entries) = (Vec::new(), Vec::new());
         for manifest in self.manifests().await? {
-            if self.is_open(&manifest) || change.removed.contains(&manifest.manifest_path) {
+            if self.is_open(&manifest) || removed.contains(&manifest.manifest_path) {
                 entries.extend(self.entries(&manifest).await?);
             } else if manifest.live().0 > 0 {
                 kept.push(manifest);
             }
         }
         let snapshot_id = Some(snapshot_id);
-        for entry in
-            entries.iter_mut().filter(|it| change.removed.contains(&it.data_file.file_path))
-        {
+        for entry in entries.iter_mut().filter(|it| removed.contains(&it.data_file.file_path)) {
             (entry.status, entry.snapshot_id) = (DELETED, snapshot_id);
         }
         // New entries inherit the sequence number of their manifest.
@@ -127,7 +129,7 @@ impl Table<'_> {
             file_sequence_number: None,
             data_file,
         };
-        entries.extend(change.added.into_iter().map(new));
+        entries.extend(added.into_iter().map(new));
         Ok((kept, entries))
     }
 }

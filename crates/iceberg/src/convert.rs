@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use kalda_client::ConsumedRecord;
-use kalda_extensions::tables::{ERRORS, Envelope, Errors, Mode, Rows};
+use kalda_extensions::tables::{ERRORS, Envelope, Errors, Mode, Rows, Settings};
 use kalda_inspect::schemas::Schemas;
 use kalda_schemas::columns::{Cell, Cells, Columns, Field, Type};
 use kalda_schemas::{Format, SchemaId, SelfDescribed, Side};
 
+use crate::alterations::Shapes;
 use crate::envelope::{self, Event};
 use crate::files::{Finished, NewFile, Plan, Row};
 use crate::latest::Keys;
-use crate::lookup::{self, Found, KeyJson, Lookup, SCHEMAS_MAX};
+use crate::lookup::{self, Found, KeyJson, Lookup, NO_SCHEMA, SCHEMAS_MAX};
 use crate::schema::Schema;
 use crate::state::BadRows;
 use crate::{Error, Result, Wish, pause};
@@ -27,6 +28,9 @@ pub(crate) const KEY_JSON: &str = "_kafka_key_json";
 const NO_EVENT: &str = "the value is no change event of Debezium";
 const LACKS_A_VALUE: &str =
     "Debezium has sent a placeholder for a large value. Give its table REPLICA IDENTITY FULL";
+const LACKS_THE_DOCUMENT: &str = "the update lacks its document. Set the connector's capture.mode=change_streams_update_full and capture.mode.post.image=post_image";
+const LACKS_THE_SCHEMA: &str =
+    "the value has no schema. Set the connector's value.converter.schemas.enable=true";
 /// The position of the first message of a Protobuf schema.
 const FIRST_MESSAGE: &[u8] = &[0];
 
@@ -50,6 +54,9 @@ pub(crate) struct Converter<'a> {
     /// Empty unless the table has only the latest rows.
     pub(crate) keys: Keys,
     pub(crate) bad_rows: BadRows,
+    pub(crate) shapes: Shapes,
+    /// The schema of each partition's last row, whose columns the shapes have.
+    shaped: BTreeMap<i32, SchemaId>,
     /// For rows without columns of a schema.
     plain: Plan,
     /// The columns of each message, and their places in the file.
@@ -132,6 +139,7 @@ impl<'a> Converter<'a> {
         registry: &'a Schemas,
         mut schema: Schema,
         bad_rows: BadRows,
+        shapes: Shapes,
     ) -> Result<Self> {
         let (own, mut lookup) = (Own::of(wish), Lookup::new(registry, &wish.source));
         schema.origins.last_early_id.get_or_insert(schema.last_id);
@@ -139,7 +147,7 @@ impl<'a> Converter<'a> {
             schema.columns.iter().any(|it| !it.name.starts_with("_kafka_") && it.name != "value");
         let (schema, plain) = own.plain(wish.settings.mode, &schema)?;
         let file = NewFile::new(&schema)?;
-        let (finished, keys, plans, cells, event) = Default::default();
+        let (finished, keys, shaped, plans, cells, event) = Default::default();
         Ok(Self {
             wish,
             lookup,
@@ -149,6 +157,8 @@ impl<'a> Converter<'a> {
             finished,
             keys,
             bad_rows,
+            shapes,
+            shaped,
             plain,
             plans,
             cells,
@@ -247,6 +257,12 @@ impl<'a> Converter<'a> {
 
     async fn add_decoded(&mut self, head: Head<'_>, value: &[u8]) -> Result<Result<Effect, Flaw>> {
         if let Some(own) = self.self_described(value) {
+            if let Some(column) = own.replaced_null() {
+                let why = format!(
+                    "Connect writes the default of {column} in place of NULL. Set the connector's value.converter.replace.null.with.default=false"
+                );
+                self.on_doubt(head.record, &why)?;
+            }
             let translated = self.lookup.of_self_described(&own).and_then(|found| {
                 let data = own.to_avro().map_err(|why| format!("{}: {why}", found.name))?;
                 Ok((found, data))
@@ -259,6 +275,9 @@ impl<'a> Converter<'a> {
         let framed = lookup::framed(head.record, value, Side::Value);
         let found = match self.lookup.of_value(framed.map(|it| it.id)).await? {
             Ok(found) => found,
+            Err(why) if why == NO_SCHEMA && self.wish.settings.envelope == Envelope::Debezium => {
+                return Ok(Err(Flaw::Value(LACKS_THE_SCHEMA.to_owned())));
+            }
             Err(why) => return Ok(Err(Flaw::Value(why))),
         };
         let (position, mut data) =
@@ -290,10 +309,57 @@ impl<'a> Converter<'a> {
             effect = self.read(Head { bytes, ..head }, found, message, data);
         }
         let effect = effect.and_then(|effect| self.check_key(head.record).map(|()| effect));
+        let Settings { rows, envelope, .. } = self.wish.settings;
+        if matches!((rows, envelope, &effect), (Rows::Latest, Envelope::Debezium, Ok(Effect::Set)))
+        {
+            self.check_source(head.record, found, message)?;
+        }
         if let (Ok(_), Ok((_, plan))) = (&effect, &self.plans[&(found.id, message)]) {
             self.file.add(plan, &self.cells)?;
         }
         Ok(effect)
+    }
+
+    /// Pauses the table if the event that has just been read shows that its rows may differ from the database.
+    fn check_source(
+        &mut self,
+        record: &ConsumedRecord,
+        found: &Found,
+        message: usize,
+    ) -> Result<()> {
+        let Ok((Columns { fields, .. }, _)) = &self.plans[&(found.id, message)] else {
+            return Ok(());
+        };
+        if let Some(array) = envelope::doubtful_array(fields, &self.event) {
+            let why = format!(
+                "{array} is null, or too large for Debezium to send. Give its table REPLICA IDENTITY FULL"
+            );
+            self.on_doubt(record, &why)?;
+        }
+        if self.shaped.get(&record.partition.partition) != Some(&found.id)
+            && let Some(columns) = envelope::source_columns(&found.schema, fields)
+        {
+            if let Some(why) = self.shapes.doubt(record, &columns) {
+                self.on_doubt(
+                    record,
+                    &format!("{why}, and sends no events for its existing rows"),
+                )?;
+            }
+            self.shapes.on_row(record, columns);
+            self.shaped.insert(record.partition.partition, found.id);
+        }
+        Ok(())
+    }
+
+    /// The record has a row, but this or other rows may be wrong.
+    fn on_doubt(&self, record: &ConsumedRecord, why: &str) -> Result<()> {
+        match self.wish.settings.errors {
+            Errors::Continue => Ok(()),
+            _ => pause(format!(
+                "{}: {why}. Let Debezium take a new snapshot, and set {ERRORS}=continue until the table has that",
+                place(record)
+            )),
+        }
     }
 
     /// Sets the cells of a row whose message has a plan.
@@ -327,6 +393,7 @@ impl<'a> Converter<'a> {
                     "the source was truncated, which removes no row here".to_owned(),
                 ));
             }
+            Some(Event::Partial) => return Err(Flaw::Value(LACKS_THE_DOCUMENT.to_owned())),
             None => return Err(Flaw::Value(NO_EVENT.to_owned())),
         };
         if head.effect == Effect::Set && row.lacks_a_value() {

@@ -5,6 +5,9 @@
 use kalda_schemas::Schema;
 use kalda_schemas::columns::{Cell, Cells, Columns, Field, Type};
 
+use crate::alterations;
+use crate::schema::type_name;
+
 /// What Debezium sends for a large value that an update has not changed. An array of integers gets its bytes:
 /// <https://github.com/debezium/debezium/blob/main/debezium-connector-postgres/src/main/java/io/debezium/connector/postgresql/UnchangedToastedPlaceholder.java>.
 const UNAVAILABLE: &[u8] = b"__debezium_unavailable_value";
@@ -26,6 +29,8 @@ pub(crate) enum Event<'a> {
     /// With what the event has of the old row.
     Delete(Part<'a>),
     Truncate,
+    /// An update of MongoDB without the document.
+    Partial,
 }
 
 /// The fields of the row, among those of the event. A document of MongoDB is the one field `after`, with its JSON.
@@ -72,10 +77,41 @@ pub(crate) fn open<'a>(fields: &[Field], event: &'a Cells) -> Option<Event<'a>> 
     }
     match operation.bytes {
         b"c" | b"r" | b"u" if after.is_row() => Some(Event::Set(after)),
+        b"u" if row.is_some_and(|row| row.kind == Type::Text) => Some(Event::Partial),
         b"d" => Some(Event::Delete(before)),
         b"t" => Some(Event::Truncate),
         _ => None,
     }
+}
+
+/// The columns that the database had at the time of an event, if its schema tells enough about them.
+pub(crate) fn source_columns(schema: &Schema, fields: &[Field]) -> Option<alterations::Columns> {
+    let filled = schema.filled_fields("after")?;
+    let column = |field: &Field| {
+        (field.name.clone(), (type_name(&field.kind), filled.contains(&field.name.as_str())))
+    };
+    Some(row_fields(fields)?.iter().map(column).collect())
+}
+
+/// An array that is null in an update of PostgreSQL, and may be only large and unchanged. Debezium has no placeholder
+/// for most types of elements. With `REPLICA IDENTITY FULL`, the event has all values, and the old row.
+pub(crate) fn doubtful_array<'a>(fields: &'a [Field], event: &Cells) -> Option<&'a str> {
+    let lacks_placeholder = |field: &Field| match &field.kind {
+        Type::List(element) => {
+            !matches!(**element, Type::Text | Type::Bytes | Type::Int | Type::Long)
+        }
+        _ => false,
+    };
+    let row = row_fields(fields).filter(|row| row.iter().any(lacks_placeholder))?;
+    let event = Part { cells: &event.cells, bytes: &event.bytes };
+    let (Type::Struct(about), source) = event.field(fields, "source")? else { return None };
+    let is_partial = source.inside()?.field(about, "connector")?.1.bytes == b"postgresql"
+        && event.field(fields, "op")?.1.bytes == b"u"
+        && !event.field(fields, "before")?.1.is_row();
+    let mut values = event.field(fields, "after").filter(|_| is_partial)?.1.inside()?;
+    let is_null =
+        |field: &&Field| values.take(&field.kind).cells == [Cell::Null] && lacks_placeholder(field);
+    row.iter().find(is_null).map(|field| field.name.as_str())
 }
 
 impl Part<'_> {
@@ -109,6 +145,17 @@ impl Part<'_> {
 
     fn is_row(self) -> bool {
         matches!(self.cells.first(), Some(Cell::Struct | Cell::Bytes(_)))
+    }
+
+    /// The values of a struct that is not null.
+    fn inside(self) -> Option<Self> {
+        Some(Self { cells: self.cells.strip_prefix(&[Cell::Struct])?, ..self })
+    }
+
+    /// One of its values, which are those of the `fields`.
+    fn field<'f>(mut self, fields: &'f [Field], name: &str) -> Option<(&'f Type, Self)> {
+        let mut all = fields.iter().map(|field| (field, self.take(&field.kind)));
+        all.find(|(field, _)| field.name == name).map(|(field, part)| (&field.kind, part))
     }
 
     /// Splits off its first value.

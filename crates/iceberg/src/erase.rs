@@ -88,8 +88,7 @@ impl Erasure {
             self.unreached.push(format!("the table {} {text}", table.name));
             return Ok(true);
         }
-        let (manifests, mut read) = (table.manifests().await?, 0);
-        let deletes = table.deletes(&manifests).await?;
+        let (manifests, mut read) = (table.read_deletes().await?, 0);
         let is_hit = |_, Row { place, key, .. }: Row<'_>| match place.filter(|_| !is_earlier) {
             Some((partition, offset)) => self.order.covers(partition, offset, key),
             None => self.order.names_key(key),
@@ -102,7 +101,7 @@ impl Erasure {
                     continue;
                 }
                 read += file.file_size_in_bytes;
-                let mut loaded = table.load_with(file, &deletes).await?;
+                let mut loaded = table.load_rows(file).await?;
                 let hits = loaded.search(table, is_hit)?;
                 if hits.is_empty() {
                     self.clean.insert(loaded.file.file_path);
@@ -110,7 +109,7 @@ impl Erasure {
                 }
                 count += hits.len() as u64;
                 loaded.gone.extend(hits);
-                table.rewrite(&loaded, manifest, &deletes, &mut change).await?;
+                table.rewrite(&loaded, manifest, &mut change).await?;
             }
             if count > 0 {
                 self.clean.extend(change.added.iter().map(|it| it.file_path.clone()));
@@ -165,15 +164,14 @@ impl Warehouse {
     /// # Errors
     /// A file cannot be read.
     pub async fn rows(&self, name: &Name, mut visit: impl FnMut(Row<'_>)) -> Result<bool> {
-        let Some(table) = self.open(name).await? else { return Ok(false) };
+        let Some(mut table) = self.open(name).await? else { return Ok(false) };
         let schema = table.version.metadata.schema()?;
-        let manifests = table.manifests().await?;
-        let deletes = table.deletes(&manifests).await?;
+        let manifests = table.read_deletes().await?;
         for manifest in manifests.iter().filter(|it| it.content == 0) {
             for entry in table.entries(manifest).await? {
-                let (loaded, mut number) = (table.load_with(entry.data_file, &deletes).await?, 0);
+                let (loaded, mut number) = (table.load_rows(entry.data_file).await?, 0);
                 loaded.stored.rows_with_values(&schema, |row| {
-                    if !loaded.gone.contains(&number) {
+                    if !loaded.gone.contains(number) {
                         visit(row);
                     }
                     number += 1;

@@ -1,19 +1,17 @@
-//! Keeps one row for each key. A commit deletes the rows that its records replace, and finds them by reading the table.
-//! So the table stays the only state.
+//! Keeps one row for each key. A commit deletes the rows that its records replace, and finds them in the [`Index`].
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
-use kalda_extensions::tables::ROWS;
-
+use crate::Result;
 use crate::commit::Change;
+use crate::deletes::DeleteFiles;
 use crate::files::Row;
+use crate::files::positions::RowsByFile;
+use crate::index::{Hit, Index};
 use crate::manifests::DataFile;
 use crate::unread::Unread;
 use crate::warehouse::Table;
-use crate::{Result, state};
 
-/// Each commit reads all data files.
-const TABLE_BYTES_MAX: u64 = 2 << 30;
 /// A turn ends when its keys take this much memory.
 const KEYS_BYTES_MAX: usize = 64 << 20;
 /// What a key takes beside its bytes.
@@ -21,7 +19,7 @@ const ENTRY_BYTES: usize = 128;
 
 /// The newest record of each key that a turn has read.
 ///
-/// Keys are equal if they share one of their [`names`]. Nothing iterates the map.
+/// Keys are equal if they share one of their [`names`]. No result depends on the order of the map.
 #[derive(Default)]
 pub(crate) struct Keys {
     by_name: HashMap<Box<[u8]>, usize>,
@@ -33,11 +31,13 @@ pub(crate) struct Keys {
 struct Newest {
     place: (i32, i64),
     timestamp: Option<i64>,
+    /// Whether the table has a newer row of the key, from another partition.
+    is_outdated: bool,
 }
 
 impl Newest {
     fn of(row: Row<'_>) -> Self {
-        Self { place: row.place.unwrap_or((-1, -1)), timestamp: row.timestamp }
+        Self { place: row.place.unwrap_or((-1, -1)), timestamp: row.timestamp, is_outdated: false }
     }
 
     /// A key moves to another partition when the topic grows, or when the key gets another schema.
@@ -88,81 +88,67 @@ impl Keys {
         names(row.key, row.key_json, &[]).find_map(|name| self.by_name.get(name)).copied()
     }
 
-    /// Whether a row of the table must go. If it is the newer one, the new rows of its key go instead.
-    fn replaces(&mut self, row: Row<'_>) -> bool {
-        let Some(at) = self.find(row) else { return false };
-        let old = Newest::of(row);
-        let is_replaced = self.newest[at].follows(old);
-        if !is_replaced {
-            self.newest[at] = old;
-        }
-        is_replaced
+    /// The rows of the table that must go. Where the table has the newer row, the new rows of its key go instead.
+    fn replaced(&mut self, table: &Table<'_>, index: &Index) -> Result<RowsByFile> {
+        let (names, mut rows) = (self.by_name.iter(), RowsByFile::new());
+        let visit = |at: &usize, Hit { path, row, partition, timestamp }: Hit<'_>| {
+            // The table has only records before those of this turn.
+            let old = Newest { place: (partition, -1), timestamp, is_outdated: false };
+            match self.newest[*at].follows(old) {
+                true => rows.entry(path.to_owned()).or_default().push(row),
+                false => self.newest[*at].is_outdated = true,
+            }
+        };
+        index.find(&table.deletes, names.map(|(name, at)| (&**name, *at)), visit)?;
+        Ok(rows)
     }
 
     /// Whether a new row must go.
     fn drops(&self, row: Row<'_>) -> bool {
         let newest = self.find(row).map(|at| self.newest[at]);
-        newest.is_some_and(|it| Some(it.place) != row.place)
+        newest.is_some_and(|newest| newest.is_outdated || Some(newest.place) != row.place)
     }
 }
 
 impl Table<'_> {
-    /// Pauses a table that [`Self::replace`] cannot change, before a turn writes files for it.
-    pub(crate) async fn check_can_replace(&self) -> Result<()> {
-        let (manifests, mut bytes) = (self.manifests().await?, 0);
-        self.deletes(&manifests).await?.check_are_own()?;
-        for manifest in manifests {
-            let sizes = self
-                .entries(&manifest)
-                .await?
-                .into_iter()
-                .map(|it| it.data_file.file_size_in_bytes);
-            bytes = sizes.fold(bytes, u64::saturating_add);
-        }
-        match bytes <= TABLE_BYTES_MAX {
-            true => Ok(()),
-            false => state::begin_anew(format!(
-                "the table exceeds {} GiB, so the topic needs {ROWS}=all",
-                TABLE_BYTES_MAX >> 30
-            )),
-        }
-    }
-
-    /// The change that adds the newest rows of the `new` files, and deletes those that they replace.
+    /// The change that adds the newest rows of the `new` files, and deletes those that they replace. The `index` has
+    /// all files of the table.
     ///
     /// A tombstone stays as a row while an older value of its key may be `unread` in another partition.
     pub(crate) async fn replace(
         &self,
+        index: &mut Index,
         mut keys: Keys,
         new: Vec<DataFile>,
         unread: &Unread,
+        known: DeleteFiles,
     ) -> Result<Change> {
-        let is_spent =
-            |row: Row<'_>| row.is_tombstone && row.key.is_some() && !unread.may_have(row);
-        let (manifests, mut change) = (self.manifests().await?, Change::default());
-        let deletes = self.deletes(&manifests).await?;
-        for manifest in manifests.iter().filter(|it| it.content == 0) {
-            for entry in self.entries(manifest).await? {
-                let mut old = self.load_with(entry.data_file, &deletes).await?;
-                let hits = old.search(self, |number, row| {
-                    let is_touched = row.is_tombstone || keys.find(row).is_some();
-                    is_touched
-                        && !old.gone.contains(&number)
-                        && (keys.replaces(row) || is_spent(row))
+        let is_tombstone = |row: Row<'_>| row.is_tombstone && row.key.is_some();
+        let is_spent = |row: Row<'_>| is_tombstone(row) && !unread.may_have(row);
+        let (mut rows, mut change) = (keys.replaced(self, index)?, Change::default());
+        for (path, listed) in &mut index.files {
+            if listed.tombstones.iter().any(|partition| unread.knows_all_but(*partition)) {
+                let (old, mut left) = (self.load_rows(listed.file.clone()).await?, BTreeSet::new());
+                let spent = old.search(self, |number, row| {
+                    let is_there = is_tombstone(row) && !old.gone.contains(number);
+                    left.extend(is_there.then(|| row.partition()));
+                    is_there && is_spent(row)
                 })?;
-                if !hits.is_empty() {
-                    old.gone.extend(hits);
-                    self.hide(&old, manifest, &deletes, &mut change).await?;
+                // The spent ones count until a later turn finds them deleted, because this commit may fail.
+                listed.tombstones = left;
+                if !spent.is_empty() {
+                    rows.entry(path.clone()).or_default().extend(spent);
                 }
             }
         }
+        self.hide(index, rows, known, &mut change).await?;
         for file in new {
-            let mut new = self.load_with(file, &deletes).await?;
-            new.gone =
-                new.search(self, |_, row| keys.drops(row) || is_spent(row))?.into_iter().collect();
-            if new.gone.is_empty() {
+            let mut new = self.load_rows(file).await?;
+            let dropped = new.search(self, |_, row| keys.drops(row) || is_spent(row))?;
+            if dropped.is_empty() {
                 change.added.push(new.file);
             } else {
+                new.gone.extend(dropped);
                 change.added.extend(self.store_rest(&new).await?);
                 // No snapshot has had it.
                 self.warehouse.bucket.delete(self.warehouse.key_of(&new.file.file_path)?).await?;

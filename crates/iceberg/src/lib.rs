@@ -6,6 +6,7 @@
 //!
 //! <https://iceberg.apache.org/spec/>
 
+mod alterations;
 mod append;
 mod catalog;
 mod commit;
@@ -16,6 +17,7 @@ mod envelope;
 mod erase;
 mod files;
 mod grace;
+mod index;
 mod latest;
 mod lookup;
 mod manifests;
@@ -32,9 +34,11 @@ mod warehouse;
 
 pub use append::{OpenTransaction, Progress, Wish, Writer};
 pub use catalog::{Access, Login, RestCatalog, serve};
+pub use deletes::DeleteFiles;
 pub use erase::Erasure;
 pub use files::Row;
 pub use lookup::NO_SCHEMA;
+pub use retention::{Owner, Retention};
 pub use state::BadRows;
 pub use together::join_all;
 pub use warehouse::{Listed, Warehouse, missing};

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use crate::metadata::Properties;
 use crate::reading::Logs;
 use crate::warehouse::Table;
-use crate::{Result, Wish, damaged, pause};
+use crate::{Result, Retention, Wish, damaged, pause};
 
 pub(crate) const TOPIC: &str = "kalda.topic";
-const TOPIC_ID: &str = "kalda.topic-id";
+pub(crate) const TOPIC_ID: &str = "kalda.topic-id";
 pub(crate) const SOURCE: &str = "kalda.source";
 pub(crate) const SOURCE_ID: &str = "kalda.source-id";
 const POSITIONS: &str = "kalda.positions";
@@ -106,6 +106,7 @@ pub(crate) fn of_new(wish: &Wish, ends: &Offsets) -> Properties {
     ];
     let mut all = with(wish, &ends.keys().map(|it| (*it, Position::default())).collect());
     all.extend(shape(wish).map(|it| (SHAPE.to_owned(), it)));
+    all.extend(Retention::as_properties(Retention::of(&wish.settings)));
     all.insert(FIRST_ENDS.to_owned(), serde_json::json!(ends).to_string());
     all.extend(own.map(|(name, value)| (name.to_owned(), value.clone())));
     all
@@ -117,6 +118,11 @@ pub(crate) fn with(wish: &Wish, positions: &Positions) -> Properties {
         serde_json::to_string(positions).expect("its keys are numbers"),
     )]
     .into()
+}
+
+/// Whether the table belongs to a deleted topic that had this name.
+pub(crate) fn is_of_earlier_topic(table: &Table<'_>, wish: &Wish) -> bool {
+    table.property(TOPIC) == Some(&wish.topic) && table.property(TOPIC_ID) != Some(&wish.topic_id)
 }
 
 /// Fails unless the table belongs to this life of the topic.

@@ -56,6 +56,11 @@ impl Unread {
         Ok(unread)
     }
 
+    /// Whether the keys of all other partitions are known. Otherwise [`Self::may_have`] each row of this one.
+    pub(crate) fn knows_all_but(&self, partition: i32) -> bool {
+        self.unknown.iter().all(|unknown| *unknown == partition)
+    }
+
     /// Whether another partition than that of the row may have its key.
     pub(crate) fn may_have(&self, row: Row<'_>) -> bool {
         let known = names(row.key, row.key_json, &[])

@@ -36,16 +36,15 @@ impl Table<'_> {
     /// Merges files until no group of them is due. It holds `memory` while it has large files in memory.
     pub(crate) async fn merge(&mut self, memory: &Mutex<()>) -> Result<()> {
         loop {
-            let manifests = self.manifests().await?;
-            let deletes = self.deletes(&manifests).await?;
+            let manifests = self.read_deletes().await?;
             let open = manifests.iter().find(|it| it.content == 0 && self.is_open(it));
-            let Some(open) = open.filter(|_| !deletes.has_foreign) else { return Ok(()) };
+            let Some(open) = open.filter(|_| !self.deletes.has_foreign) else { return Ok(()) };
             let files = self.entries(open).await?.into_iter().map(|it| it.data_file);
             let Some(group) = self.due_group(files) else { return Ok(()) };
             let bytes: u64 = group.iter().map(|it| it.file_size_in_bytes).sum();
             let held = if bytes > UNLOCKED_BYTES_MAX { Some(memory.lock().await) } else { None };
             let (mut merged, mut removed, mut rows) = (None::<NewFile>, BTreeSet::new(), 0);
-            for from in join_all(group.into_iter().map(|it| self.load_with(it, &deletes))).await {
+            for from in join_all(group.into_iter().map(|it| self.load_rows(it))).await {
                 let from = from?;
                 let to = match &mut merged {
                     Some(file) => file,
@@ -54,10 +53,10 @@ impl Table<'_> {
                 // The names of older files do not tell a dropped column from a later one of its name.
                 if from.stored.has_columns_of(to) {
                     from.stored
-                        .copy(to, |row| !from.gone.contains(&row))
+                        .copy(to, |row| !from.gone.contains(row))
                         .map_err(damaged(&from.file.file_path))?;
                     rows += from.rows_left();
-                    removed.extend(deletes.paths_for(&from.file));
+                    removed.extend(self.deletes.paths_for(&from.file));
                     removed.insert(from.file.file_path);
                 }
             }

@@ -15,6 +15,7 @@ use kalda_client::Environment;
 use kalda_extensions::tables::{LOCATIONS, Name};
 
 use crate::catalog::{RestCatalog, Version, directory};
+use crate::deletes::Deletes;
 use crate::files::{Finished, Stored};
 use crate::manifests::{self, DataFile, Entry, Manifest};
 use crate::metadata::Snapshot;
@@ -59,6 +60,8 @@ pub(crate) struct Table<'a> {
     pub(crate) warehouse: &'a Warehouse,
     pub(crate) name: Name,
     pub(crate) version: Version,
+    /// Empty before [`Self::read_deletes`].
+    pub(crate) deletes: Deletes,
 }
 
 impl Warehouse {
@@ -164,11 +167,11 @@ impl Warehouse {
     }
 
     pub(crate) async fn open(&self, name: &Name) -> Result<Option<Table<'_>>> {
-        Ok(self.load(name).await?.map(|version| Table {
-            warehouse: self,
-            name: name.clone(),
-            version,
-        }))
+        Ok(self.load(name).await?.map(|version| self.table(name.clone(), version)))
+    }
+
+    pub(crate) fn table(&self, name: Name, version: Version) -> Table<'_> {
+        Table { warehouse: self, name, version, deletes: Deletes::default() }
     }
 
     pub(crate) fn url_of(&self, key: &str) -> String {

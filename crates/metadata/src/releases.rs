@@ -27,6 +27,8 @@ pub const REPLICAS_PER_LEVEL: usize = 1024;
 pub const KALDA_TABLES: &str = "kalda.tables";
 /// A feature of every broker from 0.1.1 on. Nodes of 0.1.1 need it on all brokers for today's columns of tables.
 pub const KALDA_TABLE_COLUMNS: &str = "kalda.table.columns";
+/// A feature of a broker that reads shared delete files of tables, and removes old rows of deleted topics' tables.
+pub const KALDA_LARGE_TABLES: &str = "kalda.large.tables";
 /// A feature of a broker whose views decode keys and values, and show no record that they cannot test.
 pub const KALDA_VIEW_SCHEMAS: &str = "kalda.view.schemas";
 /// A feature of a broker or a controller that records changes for `kalda changes`.

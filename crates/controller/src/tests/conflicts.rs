@@ -145,7 +145,9 @@ fn latest_rows_need_a_filter_that_shows_when_a_value_stops_matching() {
     assert!(set("iceberg.rows", "latest").unwrap().contains("Add else=tombstone"));
     assert_eq!(set("view.filter", "$.open=true else=tombstone"), None);
     assert_eq!(set("iceberg.rows", "latest"), None);
-    assert!(set("view.filter", "-$.closed").unwrap().contains("Add else=tombstone"));
+    for filter in ["-$.closed", "header:region=eu"] {
+        assert!(set("view.filter", filter).unwrap().contains("Add else=tombstone"));
+    }
     assert_eq!(set("view.filter", "key^=eu"), None);
 }
 

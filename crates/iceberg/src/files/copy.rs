@@ -1,6 +1,6 @@
 //! Reads a stored file, which another program may have written, and copies its rows column by column.
 
-use std::collections::BTreeSet;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use parquet::file::reader::{FileReader, SerializedFileReader};
 
 use super::NewFile;
 use super::leaf::Leaf;
-use super::positions::POSITION_ID;
+use super::positions::{PATH_ID, POSITION_ID, RowsByFile};
 use crate::convert::{KEY, KEY_JSON, OFFSET, PARTITION, TIMESTAMP, TOMBSTONE, VALUE};
 use crate::schema::Schema;
 use crate::{Result, pause};
@@ -33,6 +33,13 @@ pub struct Row<'a> {
     pub value: Option<&'a [u8]>,
 }
 
+impl Row<'_> {
+    /// -1 for a row of another program.
+    pub(crate) fn partition(&self) -> i32 {
+        self.place.map_or(-1, |(partition, _)| partition)
+    }
+}
+
 /// A file in memory.
 pub(crate) struct Stored(SerializedFileReader<Bytes>);
 
@@ -48,7 +55,22 @@ impl Stored {
 
     /// Calls `visit` for each row, in order.
     pub(crate) fn rows(&self, schema: &Schema, visit: impl FnMut(Row<'_>)) -> Result<()> {
-        guarded(|| self.visit_rows(schema, None, visit))
+        guarded(|| self.visit_rows(0..self.groups(), schema, None, visit))
+    }
+
+    /// The number of its row groups.
+    pub(crate) fn groups(&self) -> usize {
+        self.0.num_row_groups()
+    }
+
+    /// Like [`Self::rows`], for one row group.
+    pub(crate) fn rows_of_group(
+        &self,
+        group: usize,
+        schema: &Schema,
+        visit: impl FnMut(Row<'_>),
+    ) -> Result<()> {
+        guarded(|| self.visit_rows(group..group + 1, schema, None, visit))
     }
 
     /// Like [`Self::rows`], with the values, which are most of a file.
@@ -57,7 +79,7 @@ impl Stored {
         schema: &Schema,
         visit: impl FnMut(Row<'_>),
     ) -> Result<()> {
-        guarded(|| self.visit_rows(schema, Some(VALUE), visit))
+        guarded(|| self.visit_rows(0..self.groups(), schema, Some(VALUE), visit))
     }
 
     /// Adds the rows for whose number `is_kept` is true.
@@ -70,14 +92,26 @@ impl Stored {
     }
 
     /// The rows that it deletes, if it is a file of [`positions`](super::positions).
-    pub(crate) fn positions(&self) -> Result<BTreeSet<usize>> {
-        let Some(at) = self.position(POSITION_ID) else { return pause("it has no positions") };
-        let mut all = Vec::new();
-        for group in 0..self.0.num_row_groups() {
-            let leaf = guarded(|| self.read(group, at))?;
-            all.extend(leaf.cells().filter_map(|it| usize::try_from(it.0?).ok()));
+    pub(crate) fn positions(&self) -> Result<RowsByFile> {
+        let [Some(path), Some(position)] = [PATH_ID, POSITION_ID].map(|id| self.position(id))
+        else {
+            return pause("it has no positions");
+        };
+        let mut all = RowsByFile::new();
+        for group in 0..self.groups() {
+            let (paths, rows) =
+                guarded(|| Ok((self.read(group, path)?, self.read(group, position)?)))?;
+            let pairs = paths.cells().zip(rows.cells());
+            let pairs = pairs.map(|(path, row)| path.1.zip(u32::try_from(row.0?).ok()));
+            let Some(pairs) = pairs.collect::<Option<Vec<_>>>() else {
+                return pause("it has a wrong position");
+            };
+            for of_one in pairs.chunk_by(|first, second| first.0 == second.0) {
+                let rows = all.entry(String::from_utf8_lossy(of_one[0].0).into()).or_default();
+                rows.extend(of_one.iter().map(|(_, row)| *row as usize));
+            }
         }
-        Ok(BTreeSet::from_iter(all))
+        Ok(all)
     }
 
     fn position(&self, id: i32) -> Option<usize> {
@@ -97,6 +131,7 @@ impl Stored {
 
     fn visit_rows(
         &self,
+        groups: Range<usize>,
         schema: &Schema,
         value: Option<&str>,
         mut visit: impl FnMut(Row<'_>),
@@ -107,7 +142,7 @@ impl Stored {
         else {
             return pause(format!("it lacks one of the columns {PARTITION}, {OFFSET} and {KEY}"));
         };
-        for group in 0..self.0.num_row_groups() {
+        for group in groups {
             let read = |at: usize| self.read(group, at);
             let (partitions, offsets, keys) = (read(partition)?, read(offset)?, read(key)?);
             let optional = |name: Option<&str>| name.and_then(position).map(read).transpose();

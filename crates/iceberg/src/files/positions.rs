@@ -1,8 +1,8 @@
-//! Files that delete rows of one data file by their numbers.
+//! Files that delete rows of data files by their numbers.
 //!
 //! <https://iceberg.apache.org/spec/#position-delete-files>
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use kalda_schemas::columns::Cell;
 use parquet::schema::parser::parse_message_type;
@@ -14,13 +14,16 @@ use crate::Result;
 pub(crate) const PATH_ID: i32 = 2_147_483_546;
 pub(super) const POSITION_ID: i32 = 2_147_483_545;
 
-/// `None` without rows.
-pub(crate) fn write(path: &str, rows: &BTreeSet<usize>) -> Result<Option<Finished>> {
+/// The numbers of some rows, by the path of their data file.
+pub(crate) type RowsByFile = BTreeMap<String, Vec<usize>>;
+
+/// `None` without rows. The rows of each file are sorted.
+pub(crate) fn write(all: &RowsByFile) -> Result<Option<Finished>> {
     let message = format!(
         "message table {{ required binary file_path (STRING) = {PATH_ID}; required int64 pos = {POSITION_ID}; }}"
     );
     let mut file = NewFile::of(parse_message_type(&message)?.into())?;
-    for row in rows {
+    for (path, row) in all.iter().flat_map(|(path, rows)| rows.iter().map(move |row| (path, row))) {
         let bytes = &mut path.as_bytes();
         let added = file.leaves[0].add(0, Cell::Bytes(path.len()), bytes)
             + file.leaves[1].add(0, Cell::Integer(*row as i64), bytes);

@@ -2,6 +2,8 @@
 //!
 //! <https://iceberg.apache.org/spec/#binary-single-value-serialization>
 
+use std::ops::RangeInclusive;
+
 use parquet::basic::ConvertedType;
 use parquet::file::statistics::Statistics;
 use serde_json::json;
@@ -72,16 +74,18 @@ impl DataFile {
         }
     }
 
-    /// As a file that deletes rows of `target`. By the equal bounds, readers apply it only there.
-    pub(crate) fn deleting_in(self, target: &str) -> Self {
-        let bounds = Some(vec![Pair { key: PATH_ID, value: readable(target.as_bytes()) }]);
-        Self { content: 1, lower_bounds: bounds.clone(), upper_bounds: bounds, ..self }
+    /// As a file that deletes rows of data files with these paths. Readers apply it only there.
+    pub(crate) fn deleting_in(self, paths: RangeInclusive<&String>) -> Self {
+        let [lower_bounds, upper_bounds] = [paths.start(), paths.end()]
+            .map(|path| Some(vec![Pair { key: PATH_ID, value: readable(path.as_bytes()) }]));
+        Self { content: 1, lower_bounds, upper_bounds, ..self }
     }
 
     /// The figures are most of its memory.
     pub(crate) fn without_figures(self) -> Self {
         Self {
             file_path: self.file_path,
+            record_count: self.record_count,
             file_size_in_bytes: self.file_size_in_bytes,
             ..Self::default()
         }

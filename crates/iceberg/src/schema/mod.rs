@@ -213,7 +213,7 @@ fn wider(has: &str, wanted: &Type) -> Option<String> {
     }
 }
 
-fn type_name(kind: &Type) -> String {
+pub(crate) fn type_name(kind: &Type) -> String {
     let name = match kind {
         Type::Boolean => "boolean",
         Type::Int => "int",

@@ -11,7 +11,7 @@ use super::columns::{avro, record, show};
 use super::erasures::{erasure, finish, traces};
 use super::*;
 
-async fn scene() -> Scene {
+pub(crate) async fn scene() -> Scene {
     let mut scene = Scene::new().await;
     scene.wish.settings.rows = Rows::Latest;
     scene
@@ -24,7 +24,7 @@ async fn with_any_values() -> Scene {
     scene
 }
 
-async fn offsets(scene: &Scene) -> Vec<i64> {
+pub(crate) async fn offsets(scene: &Scene) -> Vec<i64> {
     let mut all = Vec::new();
     scene
         .warehouse()
@@ -37,7 +37,18 @@ async fn offsets(scene: &Scene) -> Vec<i64> {
 
 #[tokio::test]
 async fn the_table_equals_a_map_through_faults_merges_and_erasures() {
+    equals_a_map("file").await;
+}
+
+#[tokio::test]
+async fn the_table_equals_a_map_with_shared_delete_files() {
+    equals_a_map("partition").await;
+}
+
+async fn equals_a_map(granularity: &str) {
     let (scene, rng) = (scene().await, SeededRng::new(4));
+    scene.turn().await.unwrap();
+    scene.set_granularity(granularity).await;
     let (writer, warehouse, mut model, mut end) =
         (scene.writer(), scene.warehouse(), BTreeMap::new(), 0);
     for round in 0..21 {
@@ -66,6 +77,9 @@ async fn the_table_equals_a_map_through_faults_merges_and_erasures() {
             .set_fault_after(rng.below(60), [Fault::Unavailable, Fault::LoseResponse][round % 2]);
         let _any = writer.turn(&warehouse, &scene.wish).await;
         scene.bucket.set_fault(None);
+        if round % 5 == 4 {
+            scene.turn().await.unwrap();
+        }
         writer.turn(&warehouse, &scene.wish).await.unwrap();
         if round % 7 == 6 {
             let target = ErasureTarget::key(model.pop_first().unwrap().0.as_bytes(), [1; 16]);
@@ -391,33 +405,10 @@ async fn another_programs_delete_files_pause_the_table_before_it_writes_a_file()
     assert_eq!(scene.objects(""), before);
 }
 
-/// A number as Avro writes it.
-fn long(value: usize) -> Vec<u8> {
-    let mut out = Vec::new();
-    kalda_schemas::varint::write(value as u64 * 2, &mut out);
-    out
-}
-
 #[tokio::test]
-async fn the_table_pauses_above_two_gibibytes() {
-    for (size, is_paused) in [(2 << 30, false), ((2 << 30) + 1, true)] {
-        let scene = scene().await;
-        scene.write(0, "a").await;
-        scene.turn().await.unwrap();
-        let (all, key) = (scene.bucket.objects(), &scene.objects("open.avro")[0]);
-        // The manifest has one block, in which the size follows the format and the count of rows.
-        let split = |data: &[u8], by: &[u8]| {
-            let at = data.windows(by.len()).position(|it| it == by).unwrap() + by.len();
-            (data[..at].to_vec(), data[at..].to_vec())
-        };
-        let (manifest, sync) = all[key].split_at(all[key].len() - 16);
-        let (header, block) = split(manifest, sync);
-        let (start, end) = split(&block[3..], b"PARQUET\x02");
-        let entry = [&start, &long(size), &end[2..]].concat();
-        let manifest = [header, long(1), long(entry.len()), entry, sync.to_vec()].concat();
-        scene.bucket.put(key, manifest.into()).await.unwrap();
-        scene.write(0, "b").await;
-        let reason = if is_paused { "the table exceeds 2 GiB" } else { "is larger than 1 GiB" };
-        assert!(scene.pause().await.contains(reason));
-    }
+async fn a_view_that_hides_changes_of_a_key_pauses_the_table() {
+    let mut scene = scene().await;
+    scene.wish.hides_updates = true;
+    scene.write(0, "a").await;
+    assert!(scene.pause().await.contains("Add else=tombstone"));
 }

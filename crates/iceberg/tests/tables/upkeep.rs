@@ -1,5 +1,7 @@
 //! Files and snapshots stay few.
 
+use kalda_iceberg::Owner;
+
 use super::*;
 
 /// `cargo xtask bench --only tables` has a whole day.
@@ -134,4 +136,36 @@ async fn the_bytes_of_old_rows_leave_a_paused_table() {
         assert!(scene.pause().await.contains("were deleted before the table got them"));
     }
     assert_eq!(scene.objects(".parquet"), [""; 0]);
+}
+
+#[tokio::test]
+async fn old_rows_leave_the_table_of_a_deleted_topic_by_its_last_retention() {
+    for (owner, is_removed) in
+        [(Owner::Unknown, true), (Owner::Deleted(None), false), (Owner::Present, false)]
+    {
+        let mut scene = Scene::new().await;
+        scene.send(Record::to("t").partition(0).key("zsecret").value("v").timestamp(HOUR_MS)).await;
+        scene.turn().await.unwrap();
+        scene.wish.settings.row_retention_ms = Some(HOUR_MS);
+        scene.turn().await.unwrap();
+        // Later looks know nothing about the topic.
+        for owner in [owner, Owner::Unknown] {
+            scene.clock.advance(3 * HOUR_MS);
+            scene.warehouse().retain(&scene.wish.settings.name, |_| owner).await.unwrap();
+        }
+        assert_eq!(scene.objects(".parquet").is_empty(), is_removed, "{owner:?}");
+    }
+}
+
+#[tokio::test]
+async fn old_rows_leave_the_table_of_an_earlier_topic_of_the_same_name() {
+    let mut scene = Scene::new().await;
+    scene.wish.settings.row_retention_ms = Some(HOUR_MS);
+    scene.send(Record::to("t").partition(0).key("a").value("v").timestamp(HOUR_MS)).await;
+    scene.turn().await.unwrap();
+    scene.change_metadata(|all| all["properties"]["kalda.topic-id"] = "earlier".into()).await;
+    scene.wish.settings.row_retention_ms = None;
+    scene.clock.advance(3 * HOUR_MS);
+    assert!(scene.pause().await.contains("an earlier topic of this name"));
+    assert_eq!(scene.keys().await, "");
 }

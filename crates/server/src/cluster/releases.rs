@@ -4,9 +4,9 @@ use kalda_controller::SUPPORTED_FEATURES;
 use kalda_extensions::builds::Build;
 use kalda_metadata::{
     Image, KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_CHANGES, KALDA_HANDOVER,
-    KALDA_HEEDS_ELR, KALDA_OBJECT_STORE, KALDA_PROTECTION, KALDA_QUEUES, KALDA_REPLICAS_MAX,
-    KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_UNDELETE, KALDA_VERSION, KALDA_VIEW_SCHEMAS,
-    REPLICAS_PER_LEVEL,
+    KALDA_HEEDS_ELR, KALDA_LARGE_TABLES, KALDA_OBJECT_STORE, KALDA_PROTECTION, KALDA_QUEUES,
+    KALDA_REPLICAS_MAX, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_UNDELETE, KALDA_VERSION,
+    KALDA_VIEW_SCHEMAS, REPLICAS_PER_LEVEL,
 };
 use kalda_protocol::messages::broker_registration::Feature;
 use tokio::time::Instant;
@@ -15,7 +15,7 @@ use crate::node::Node;
 use crate::node::start_error::StartError;
 
 /// What this release can do beyond Apache Kafka, with the lowest and the highest level.
-const OWN_FEATURES: [(&str, i16, i16); 11] = [
+const OWN_FEATURES: [(&str, i16, i16); 12] = [
     (KALDA_VERSION, 0, 1),
     (KALDA_HANDOVER, 0, 1),
     (KALDA_HEEDS_ELR, 0, 1),
@@ -24,6 +24,7 @@ const OWN_FEATURES: [(&str, i16, i16); 11] = [
     (KALDA_CHANGES, 0, 1),
     (KALDA_PROTECTION, 0, 1),
     (KALDA_TABLE_COLUMNS, 0, 1),
+    (KALDA_LARGE_TABLES, 0, 1),
     (KALDA_UNDELETE, 0, 1),
     (KALDA_QUEUES, 0, 1),
     (KALDA_VIEW_SCHEMAS, 0, 1),

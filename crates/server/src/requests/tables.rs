@@ -9,9 +9,14 @@ use std::sync::Arc;
 use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_extensions::jobs::{self, JobStatus, State};
 use kalda_extensions::tables::{BEHIND_MS_MAX, LOCATIONS, MODE, Settings};
-use kalda_iceberg::{BadRows, Error, NO_SCHEMA, OpenTransaction, Warehouse, Wish, missing};
+use kalda_filter::Filter;
+use kalda_iceberg::{
+    BadRows, DeleteFiles, Error, NO_SCHEMA, OpenTransaction, Warehouse, Wish, missing,
+};
 use kalda_metadata::config::topic_key;
-use kalda_metadata::{ConfigResource, Image, KALDA_TABLES, TopicImage};
+use kalda_metadata::{
+    ConfigMap, ConfigResource, Image, KALDA_LARGE_TABLES, KALDA_TABLES, TopicImage, VIEW_FILTER,
+};
 use kalda_model::BrokerId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -87,20 +92,37 @@ fn locations(image: &Image, topic: &TopicImage) -> Vec<String> {
     list.unwrap_or_default().split_terminator(',').map(str::to_owned).collect()
 }
 
+/// The settings of the table of a topic that has the settings `own`.
+pub(crate) fn settings_of(
+    node: &Node,
+    image: &Image,
+    topic: &str,
+    own: Option<&ConfigMap>,
+) -> Option<Settings> {
+    Settings::of(topic, |name| node.config_sources(image).topic(topic_key(name)?, own).value)
+}
+
 /// All tables that topics ask for, each with its writer.
 pub(crate) fn wishes(node: &Node, image: &Image) -> Vec<(Wish, Option<BrokerId>)> {
+    let delete_files =
+        || match image.brokers.values().all(|broker| broker.has_feature(KALDA_LARGE_TABLES)) {
+            true => DeleteFiles::Any,
+            false => DeleteFiles::Single,
+        };
     let wish = |(topic, _): (&Arc<TopicImage>, &str)| {
         let own = image.configs.of(&ConfigResource::topic(&topic.name)).map(Arc::as_ref);
-        let value = |name: &str| node.config_sources(image).topic(topic_key(name)?, own).value;
+        let filter = own.and_then(|own| Filter::parse(own.get(VIEW_FILTER)?).ok());
         let source =
             topic.view.as_ref().map_or(Some(topic), |view| image.topics.by_name(&view.source))?;
         let wish = Wish {
-            settings: Settings::of(&topic.name, value)?,
+            settings: settings_of(node, image, &topic.name, own)?,
             topic: topic.name.to_string(),
             topic_id: topic.id.to_string(),
             source: source.name.to_string(),
             source_id: source.id.to_string(),
             locations: locations(image, source),
+            hides_updates: filter.is_some_and(|filter| filter.hides_updates()),
+            delete_files: delete_files(),
         };
         Some((wish, writer_of(source)))
     };

@@ -5,4 +5,5 @@ mod duty;
 pub(crate) mod erasures;
 pub(crate) mod http;
 pub(crate) mod mirror;
+pub(crate) mod table_retention;
 pub(crate) mod tables;

@@ -4,6 +4,8 @@
 //! that still writes does no harm, because only one of two commits succeeds.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +22,9 @@ use tokio::time::sleep;
 
 use super::duty;
 use crate::cluster::notes::Change;
+use crate::node::Node;
 use crate::replicas::keys::orders_of;
+use crate::replicas::space::spare_bytes;
 use crate::requests::broker::Broker;
 use crate::requests::tables::{Written, wishes, writer_of};
 
@@ -123,7 +127,8 @@ async fn work(broker: &Arc<Broker>, notes: &mpsc::Sender<Note>) -> Result<(), Er
         duty::builder(broker, "kalda-tables").map_err(|it| Error::Paused(it.to_string()))?;
     let (admin, mut holds) =
         (client.clone().build()?.admin(), BTreeMap::<String, Option<Hold>>::new());
-    let (mut writer, mut erasures) = (Writer::new(client)?, Erasures::new());
+    let (own, mut erasures) = (Arc::clone(broker), Erasures::new());
+    let mut writer = Writer::new(client)?.with_scratch(move |bytes| scratch(&own.node, bytes));
     if let Some(url) = &broker.node.config.settings.tables.registry {
         writer = writer.with_registry(Schemas::at(url).map_err(Error::Paused)?);
     }
@@ -158,6 +163,19 @@ async fn work(broker: &Arc<Broker>, notes: &mpsc::Sender<Note>) -> Result<(), Er
             join_all(turns).await;
             holds.extend(due.into_iter().map(|it| it.topic_id).zip(own));
         }
+    }
+}
+
+/// A file without a name, in the log directory that has the most space.
+fn scratch(node: &Node, bytes: u64) -> io::Result<File> {
+    // A simulated disk has no real directories.
+    let usable = node.directories.iter().map(|directory| (&directory.storage, directory));
+    let usable = usable.filter(|(storage, _)| !storage.is_offline() && storage.path().is_dir());
+    let spare = usable.map(|(storage, directory)| (spare_bytes(node, directory), storage.path()));
+    match spare.max() {
+        Some((spare, path)) if spare >= bytes => tempfile::tempfile_in(path),
+        Some(_) => Err(io::Error::other(format!("no log directory has {bytes} spare bytes"))),
+        None => tempfile::tempfile(),
     }
 }
 

@@ -472,6 +472,8 @@ fn serve_clients(
         spawn_essential(broker, "the mirror", mirror);
         spawn_essential(broker, "the erasures", crate::services::erasures::run(Arc::clone(broker)));
         spawn_essential(broker, "the tables", crate::services::tables::run(Arc::clone(broker)));
+        let retention = crate::services::table_retention::run(Arc::clone(broker));
+        spawn_essential(broker, "the retention of tables", retention);
         let expire = crate::requests::handlers::fetch::expire_sessions(Arc::clone(broker));
         spawn_essential(broker, "the fetch sessions", expire);
         let losses = crate::replicas::losses::run(Arc::clone(&broker.replicas));

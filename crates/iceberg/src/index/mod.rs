@@ -1,0 +1,194 @@
+//! Finds the rows of keys without reading the table.
+//!
+//! The index describes only data files, which never change, and follows the manifests. So it needs no commit, and a
+//! new writer builds it from the table. See `docs/decisions/0064-an-index-of-keys-is-a-cache.md`.
+
+mod entry;
+mod runs;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::RandomState;
+use std::io;
+
+use tokio::time::Instant;
+
+pub(crate) use runs::Scratch;
+
+use crate::deletes::{Deletes, Loaded, RowSet};
+use crate::files::{FILE_BYTES_MAX, Row};
+use crate::latest::names;
+use crate::manifests::{DataFile, Manifest};
+use crate::together::{REQUESTS_MAX, join_all};
+use crate::warehouse::Table;
+use crate::{Error, Result, damaged};
+use entry::{Entry, Hash, Place};
+use runs::Runs;
+
+/// The size of the data files that are fetched together.
+const LOADING_BYTES_MAX: u64 = 2 * FILE_BYTES_MAX as u64;
+
+#[derive(Default)]
+pub(crate) struct Index {
+    secret: RandomState,
+    /// The paths of the manifests whose files are listed.
+    manifests: BTreeSet<String>,
+    /// The data files of the table, by path.
+    pub(crate) files: BTreeMap<String, Listed>,
+    next_number: u32,
+    runs: Runs,
+    /// That of the [`Deletes`] whose rows the runs lack.
+    generation: u64,
+}
+
+pub(crate) struct Listed {
+    pub(crate) file: DataFile,
+    pub(crate) manifest: Manifest,
+    /// What its entries have. `None` until the runs have them all.
+    number: Option<u32>,
+    /// The partitions of the tombstones among its rows.
+    pub(crate) tombstones: BTreeSet<i32>,
+}
+
+/// A row of the table that has a wanted name.
+pub(crate) struct Hit<'a> {
+    pub(crate) path: &'a str,
+    pub(crate) row: usize,
+    pub(crate) partition: i32,
+    pub(crate) timestamp: Option<i64>,
+}
+
+/// The path and the deleted rows of each data file, by its number.
+struct Numbered<'a>(BTreeMap<u32, (&'a str, Option<&'a RowSet>)>);
+
+impl Index {
+    /// Brings the list of files and the deleted rows up to the current snapshot. It reads no data file.
+    pub(crate) async fn list(&mut self, table: &mut Table<'_>) -> Result<()> {
+        let manifests = table.read_deletes().await?;
+        // After a rollback, a deleted row may be back.
+        if self.generation != table.deletes.generation || self.next_number > u32::MAX / 2 {
+            *self = Self { generation: table.deletes.generation, ..Self::default() };
+        }
+        let of_data = || manifests.iter().filter(|manifest| manifest.content == 0);
+        let current = BTreeSet::from_iter(of_data().map(|manifest| &manifest.manifest_path));
+        // After an error, some files may have moved to a manifest that no later snapshot has.
+        let known = std::mem::take(&mut self.manifests);
+        for manifest in of_data().filter(|manifest| !known.contains(&manifest.manifest_path)) {
+            for entry in table.entries(manifest).await? {
+                let (file, manifest) = (entry.data_file.without_figures(), manifest.clone());
+                let (number, tombstones) = self
+                    .files
+                    .remove(&file.file_path)
+                    .map(|listed| (listed.number, listed.tombstones))
+                    .unwrap_or_default();
+                let listed = Listed { file, manifest, number, tombstones };
+                self.files.insert(listed.file.file_path.clone(), listed);
+            }
+        }
+        self.files.retain(|_, listed| current.contains(&listed.manifest.manifest_path));
+        self.manifests = current.into_iter().cloned().collect();
+        Ok(())
+    }
+
+    /// Reads the listed files that are new, but begins none after `end`. Returns whether it has read all.
+    pub(crate) async fn fill(
+        &mut self,
+        table: &Table<'_>,
+        scratch: &Scratch,
+        end: Instant,
+    ) -> Result<bool> {
+        let new = self.files.values().filter(|listed| listed.number.is_none());
+        let mut new = Vec::from_iter(new.map(|listed| listed.file.clone()));
+        while !new.is_empty() {
+            let mut bytes = 0_u64;
+            let fits = |file: &&DataFile| {
+                bytes = bytes.saturating_add(file.file_size_in_bytes);
+                bytes <= LOADING_BYTES_MAX
+            };
+            let count = new.iter().take(REQUESTS_MAX).take_while(fits).count().max(1);
+            for loaded in join_all(new.drain(..count).map(|file| table.load_rows(file))).await {
+                self.add(table, &loaded?, scratch).await?;
+            }
+            if !new.is_empty() && Instant::now() >= end {
+                return self.runs.flush(scratch).map(|()| false).map_err(|error| failure(&error));
+            }
+        }
+        let files = Numbered::of(&self.files, &table.deletes);
+        let is_live = |entry: &Entry| files.path_of(entry.place()).is_some();
+        self.runs.settle(scratch, is_live).await.map(|()| true).map_err(|error| failure(&error))
+    }
+
+    /// Calls `visit` for each row that has one of the `names` and is not deleted, with the label of that name.
+    pub(crate) fn find<'a, T: Ord>(
+        &self,
+        deletes: &Deletes,
+        names: impl Iterator<Item = (&'a [u8], T)>,
+        mut visit: impl FnMut(&T, Hit<'_>),
+    ) -> Result<()> {
+        let hashed = names.map(|(name, label)| (Hash::of(name, &self.secret), label));
+        let (mut wanted, files) = (Vec::from_iter(hashed), Numbered::of(&self.files, deletes));
+        wanted.sort_unstable();
+        let found = self.runs.find(&wanted, |label, entry| {
+            let (place, partition, timestamp) =
+                (entry.place(), entry.partition(), entry.timestamp());
+            if let Some(path) = files.path_of(place) {
+                visit(label, Hit { path, row: place.row as usize, partition, timestamp });
+            }
+        });
+        found.map_err(|error| failure(&error))
+    }
+
+    async fn add(&mut self, table: &Table<'_>, loaded: &Loaded, scratch: &Scratch) -> Result<()> {
+        let (schema, path) = (table.version.metadata.schema()?, &loaded.file.file_path);
+        let (mut place, mut tombstones) =
+            (Place { file: self.next_number, row: 0 }, BTreeSet::new());
+        self.next_number += 1;
+        let own = place.file;
+        // Another program's file can have more rows than fit into memory.
+        for group in 0..loaded.stored.groups() {
+            let visit = |row: Row<'_>| {
+                if row.key.is_some() && !loaded.gone.contains(place.row as usize) {
+                    let mut last = None;
+                    for name in names(row.key, row.key_json, &[]) {
+                        if last.replace(name) != Some(name) {
+                            let hash = Hash::of(name, &self.secret);
+                            let entry = Entry::new(hash, place, row.partition(), row.timestamp);
+                            self.runs.pending.push(entry);
+                        }
+                    }
+                    tombstones.extend(row.is_tombstone.then(|| row.partition()));
+                }
+                place.row += 1;
+            };
+            loaded.stored.rows_of_group(group, &schema, visit).map_err(damaged(path))?;
+            self.runs.spill(scratch).await.map_err(|error| failure(&error))?;
+        }
+        let listed = self.files.get_mut(path).expect("it was loaded from the list");
+        (listed.number, listed.tombstones) = (Some(own), tombstones);
+        Ok(())
+    }
+}
+
+impl std::fmt::Debug for Index {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("Index").finish_non_exhaustive()
+    }
+}
+
+impl<'a> Numbered<'a> {
+    fn of(files: &'a BTreeMap<String, Listed>, deletes: &'a Deletes) -> Self {
+        let numbered = |(path, listed): (&'a String, &Listed)| {
+            Some((listed.number?, (path.as_str(), deletes.of(path))))
+        };
+        Self(files.iter().filter_map(numbered).collect())
+    }
+
+    /// `None` if the row or its file is gone.
+    fn path_of(&self, place: Place) -> Option<&'a str> {
+        let (path, gone) = self.0.get(&place.file)?;
+        gone.is_none_or(|gone| !gone.contains(place.row as usize)).then_some(*path)
+    }
+}
+
+fn failure(error: &io::Error) -> Error {
+    Error::Unavailable(format!("the index of its keys: {error}"))
+}
