@@ -68,10 +68,10 @@ def servers(nodes):
     return ",".join(node.bootstrap for node in nodes)
 
 
-def until(what, holds):
-    deadline = time.monotonic() + 60
+def until(what, holds, minutes=1):
+    deadline = time.monotonic() + 60 * minutes
     while not holds():
-        expect(time.monotonic() < deadline, f"no {what} within a minute")
+        expect(time.monotonic() < deadline, f"no {what} within {minutes} min")
         time.sleep(0.1)
 
 

@@ -38,6 +38,8 @@ def imitation(respond: Callable[[Request], tuple[int, Any]]) -> Iterator[str]:
             status, value = respond(Request(self.command, self.path, dict(self.headers), body))
             self.send_response(status)
             self.send_header("etag", "1")
+            if isinstance(value, dict) and "__type" in value:
+                self.send_header("x-amzn-ErrorType", value["__type"])
             self.end_headers()
             self.wfile.write(json.dumps(value).encode())
 

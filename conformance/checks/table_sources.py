@@ -1,48 +1,20 @@
 """Tables of the topics that people have, in the readers that they have."""
 import functools
 import json
-import os
-import random
-import signal
-import socket
 import urllib.request
 
 from fixtures import cluster
 from fixtures.broker import free_ports
 from fixtures.check import Full, expect, expect_contains
-from fixtures.object_stores import seaweedfs, serving
+from fixtures.object_stores import seaweedfs
 from fixtures.slow_link import slow_link
 
 from .backups import Scene, call, servers, until
-from .java_clients import java
 from .keys import write
-from .tables import DUCKDB, PACKAGES, Lake, pid_of
+from .tables import DUCKDB, PACKAGES, Lake
 
 # Old readers are under test too.
 OLD_PACKAGES = ["pyiceberg==0.10.0", "pyarrow==22.0.0", "polars==1.36.1", *(f"{it}==1.4.3" for it in DUCKDB)]
-DEBEZIUM = ["org.apache.kafka:connect-runtime:4.4.0", "io.debezium:debezium-connector-postgres:3.8.0.Final"]
-WORKER = """
-bootstrap.servers={servers}
-listeners=http://127.0.0.1:{port}
-plugin.discovery=service_load
-offset.storage.file.filename=offsets
-producer.enable.idempotence=true
-producer.request.timeout.ms=3000
-key.converter=org.apache.kafka.connect.json.JsonConverter
-value.converter=org.apache.kafka.connect.json.JsonConverter
-value.converter.replace.null.with.default=false
-"""
-CONNECTOR = """
-name=shop
-connector.class=io.debezium.connector.postgresql.PostgresConnector
-plugin.name=pgoutput
-database.hostname=127.0.0.1
-database.port={port}
-database.user=shop
-database.dbname=postgres
-topic.prefix=shop
-topic.delimiter=_
-"""
 FIELDS = {
     "id": "long",
     "price": "double",
@@ -57,20 +29,21 @@ def expect_rows(lake: Lake, topic: str, query: str, expected: list[str]) -> None
     expect(rows == sorted(expected), f"{query} returns {len(rows)} rows for {len(expected)}: {set(rows) ^ set(expected)}")
 
 
-def await_all(lake: Lake, topic: str) -> None:
+def await_all(lake: Lake, topic: str, table: str = "") -> None:
     """Waits until the table has passed the last record of each partition."""
     places = [it.split() for it in lake.scene.read(servers(lake.nodes), topic, "%p %o\n")]
 
     def has_all() -> bool:
         try:
-            with urllib.request.urlopen(f"{lake.catalog}/v1/namespaces/kalda/tables/{topic}") as response:
+            with urllib.request.urlopen(f"{lake.catalog}/v1/namespaces/kalda/tables/{table or topic}") as response:
                 properties = json.load(response)["metadata"]["properties"]
         except OSError:
             return False
         positions = json.loads(properties.get("kalda.positions") or properties["kalda.shaped-positions"])
         return all((positions[partition]["next"] or 0) > int(offset) for partition, offset in places)
 
-    until(f"whole table of {topic}", has_all)
+    # The thread of the tables has a low priority, and gets little time on a busy machine.
+    until(f"whole table of {topic}", has_all, minutes=5)
 
 
 def produce(lake: Lake, file: str, schema: object, values: dict[int, object]) -> None:
@@ -178,69 +151,9 @@ def spark_changes(scene: Scene) -> None:
         expect_rows(lake, "orders", "SELECT value, count(*) FROM t GROUP BY value", ["first 6", "second 1", "third 2"])
 
 
-def debezium(scene: Scene) -> None:
-    lake = Lake(scene, 3, f"iceberg.store.url=file://{scene.folder('store')}")
-    port, rest = free_ports(2)
-    programs, data = scene.cache.conda("postgresql", "18.6") / "bin", scene.folder("postgres")
-    jars = scene.cache.jars("debezium", DEBEZIUM)
-    # PostgreSQL does not run as root.
-    user = ["unshare", "--map-user=65534"] if os.getuid() == 0 else []
-    call([*user, programs / "initdb", "--no-sync", "-U", "shop", data])
-    server = [*user, programs / "postgres", "-D", data, "-F", "-h", "127.0.0.1", "-p", port, "-k", "", "--wal_level=logical"]
-    psql = [programs / "psql", "-Atq", "-F", " ", "-v", "ON_ERROR_STOP=1", f"postgresql://shop@127.0.0.1:{port}/postgres"]
-    worker, connector = scene.directory / "worker.properties", scene.directory / "connector.properties"
-    worker.write_text(WORKER.format(servers=servers(lake.nodes), port=rest))
-    connector.write_text(CONNECTOR.format(port=port))
-    connect = [*java(jars), "org.apache.kafka.connect.cli.ConnectStandalone", worker, connector]
-    topic, chance = "shop_public_orders", random.Random(1)
-
-    def change(marker: int, assignment: str) -> None:
-        """Returns when the topic has the changes."""
-        statements = [
-            "INSERT INTO orders (id, cents) VALUES ({0}, {1}) ON CONFLICT DO NOTHING;",
-            f"UPDATE orders SET {assignment} WHERE id = {{0}};",
-            "DELETE FROM orders WHERE id = {0};",
-        ]
-        script = "".join(chance.choice(statements).format(chance.randrange(600), chance.randrange(9999)) for _ in range(90))
-        call(psql, f"{script} INSERT INTO orders (id, cents) VALUES ({marker}, 0);")
-        until(f"row {marker}", lambda: f'{{"id":{marker}}}' in "".join(scene.read(servers(lake.nodes), topic, "%k\n")))
-
-    def prepare() -> None:
-        if call(psql, check=False).returncode:
-            raise OSError("PostgreSQL does not respond")
-
-    with cluster.running(lake.nodes), serving(server, scene.folder("database"), prepare):
-        columns = "id int PRIMARY KEY, cents bigint, old text, price numeric(10, 2), status text DEFAULT 'new'"
-        call(psql, f"CREATE TABLE orders ({columns});")
-        call(psql, "INSERT INTO orders SELECT n, n, 'x', n / 7.0, NULL FROM generate_series(1, 400) n;")
-        lake.configure("create", topic, partitions=3)
-        with serving(connect, scene.folder("connect"), lambda: socket.create_connection(("127.0.0.1", rest)).close()):
-            change(1000, "cents = {1}")
-            lake.configure("alter", topic, *(f"iceberg.{it}" for it in ("mode=schema", "rows=latest", "envelope=debezium")))
-            lake.configure("alter", topic, "iceberg.commit.ms=100")
-            call(psql, "ALTER TABLE orders ADD note text, DROP old;")
-            for number, node in enumerate(lake.nodes * 2):
-                os.kill(pid_of(node), signal.SIGSTOP if number < 3 else signal.SIGKILL)
-                try:
-                    change(1001 + number, "cents = {1}, note = 'n{1}'")
-                finally:
-                    os.kill(pid_of(node), signal.SIGCONT)
-                if number >= 3:
-                    node.stop()
-                    node.start()
-                    node.await_ready()
-                cluster.await_whole(scene.binary, lake.nodes)
-            await_all(lake, topic)
-        query = "SELECT id, cents, coalesce(note, '-'), coalesce(price, 0.01), coalesce(status, '-') FROM"
-        rows = sorted(call(psql, f"{query} orders").stdout.splitlines())
-        expect_rows(lake, topic, f"{query} t", rows)
-        expect(lake.spark("rest", lake.catalog, f"{query} lake.kalda.{topic}") == rows, "Spark finds other rows")
-
-
 CHECKS = {
     "plain JSON: bad rows fail the job, and an inferred schema gives columns": Full(plain_json),
     "Java: new and old readers read floats, times, reserved names and deletions": Full(readers),
     "three nodes: 200 changes of leader beside a slow store pause no table": Full(leaders),
     "Java: a rollback pauses the latest rows, and they continue after Spark's merge": Full(spark_changes),
-    "Java: the table of Debezium's events equals that of PostgreSQL": Full(debezium),
 }

@@ -3,11 +3,13 @@ from collections.abc import Callable
 
 import pytest
 
-from checks import table_catalogs, table_sources, tables
+from checks import table_catalogs, table_databases, table_rows, table_sources, tables
 from checks.backups import Scene
 from plugins.cases import titled
 
+CHECKS = tables.CHECKS | table_sources.CHECKS | table_databases.CHECKS | table_rows.CHECKS | table_catalogs.CHECKS
 
-@pytest.mark.parametrize("check", titled(tables.CHECKS | table_sources.CHECKS | table_catalogs.CHECKS))
+
+@pytest.mark.parametrize("check", titled(CHECKS))
 def test_tables(check: Callable[[Scene], None], scene: Scene) -> None:
     check(scene)
