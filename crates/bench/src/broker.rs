@@ -142,6 +142,13 @@ impl Broker {
         Ok(kib.parse::<f64>()? / 1024.0)
     }
 
+    /// The bytes that it has read from files so far, also from the page cache.
+    pub(crate) fn read_bytes(&self) -> Outcome<f64> {
+        let figures = fs::read_to_string(format!("/proc/{}/io", self.process.id()))?;
+        let bytes = figures.lines().find_map(|line| line.strip_prefix("rchar: "));
+        Ok(bytes.ok_or("no count of read bytes")?.parse()?)
+    }
+
     /// The user and system time of all its threads so far, in seconds.
     pub(crate) fn cpu_seconds(&self) -> Outcome<f64> {
         crate::figures::cpu_seconds(&self.process)

@@ -71,7 +71,7 @@ const PARTS: &[(&str, &str, Measure)] = &[
     ("silence", "A node falls silent", cluster::measure_silence),
     ("million", "The controller of 100 brokers, simulated", million::measure),
     ("tables", "Iceberg tables", tables::measure),
-    ("latest", "A table with the latest row of each key", tables::measure_latest),
+    ("latest", "A table with the latest row of each key", tables::commits::measure),
     ("many-tables", "Many tables in a slow store", tables::measure_many),
 ];
 

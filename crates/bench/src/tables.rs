@@ -1,6 +1,7 @@
 //! Iceberg tables: what the conversion of Avro costs the broker and its producers, and the files of a day.
-//! Also updates of many keys, and many tables in a slow store.
+//! Also many tables in a slow store.
 
+pub(crate) mod commits;
 mod slow_store;
 
 use std::fs;
@@ -15,7 +16,7 @@ use kalda_inspect::schemas::{Format, Schema, Schemas, Style};
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::broker::Broker;
 use crate::load::paced::{self, Pace};
@@ -43,13 +44,6 @@ struct Scene {
     runtime: Runtime,
 }
 
-/// What some work has cost the broker.
-struct Spent {
-    seconds: f64,
-    cpu_seconds: f64,
-    peak_mib: f64,
-}
-
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
     let (bytes, commits) = if bench.scale.is_quick { (32 << 20, 144) } else { (256 << 20, 1440) };
     part.note(format!(
@@ -59,7 +53,7 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
         bytes >> 20
     ));
     let directory = tempfile::tempdir()?;
-    let scene = Scene::start(bench, directory.path(), REGISTRY)?;
+    let scene = Scene::start(bench, directory.path(), &[REGISTRY])?;
     let orders = scene.runtime.block_on(orders(&scene.client))?;
     for topic in TOPICS {
         scene.runtime.block_on(write(
@@ -109,31 +103,6 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
     Ok(())
 }
 
-pub(crate) fn measure_latest(bench: &Bench, part: &mut Part) -> Outcome<()> {
-    let keys = if bench.scale.is_quick { 500_000 } else { 10_000_000 };
-    part.note(format!(
-        "A table with iceberg.rows=latest has {keys} of the orders of the part tables, in a directory. One commit \
-         updates every hundredth key, and so touches each file."
-    ));
-    let directory = tempfile::tempdir()?;
-    let mut scene = Scene::start(bench, directory.path(), REGISTRY)?;
-    let orders = scene.runtime.block_on(orders(&scene.client))?;
-    let filling = scene.commit_latest(&orders, 0..keys)?;
-    // Another process has another peak of memory.
-    scene.broker.stop()?;
-    scene = Scene::start(bench, directory.path(), REGISTRY)?;
-    let update = scene.commit_latest(&orders, (0..keys).step_by(100))?;
-    let files = fs::read_dir(directory.path().join("data-tables/kalda/state/data"))?;
-    let bytes = files.map(|it| Ok(it?.metadata()?.len())).sum::<Outcome<u64>>()?;
-    cost(part, "MiB of data files", bytes as f64 / MIB);
-    for (name, spent) in [("all keys", filling), ("the updates", update)] {
-        cost(part, &format!("seconds for {name}"), spent.seconds);
-        cost(part, &format!("seconds of CPU for {name}"), spent.cpu_seconds);
-        cost(part, &format!("most resident MiB for {name}"), spent.peak_mib);
-    }
-    Ok(())
-}
-
 pub(crate) fn measure_many(bench: &Bench, part: &mut Part) -> Outcome<()> {
     let count = if bench.scale.is_quick { 32 } else { 500 };
     part.note(format!(
@@ -144,7 +113,7 @@ pub(crate) fn measure_many(bench: &Bench, part: &mut Part) -> Outcome<()> {
     ));
     let (directory, address) = (tempfile::tempdir()?, crate::broker::free_address()?);
     let url = format!("iceberg.store.url=s3://lake?endpoint=http://{address}&anonymous=true");
-    let scene = Scene::start(bench, directory.path(), &url)?;
+    let scene = Scene::start(bench, directory.path(), &[&url])?;
     let (listener, store) = (scene.runtime.block_on(TcpListener::bind(address))?, Arc::default());
     scene.runtime.spawn(slow_store::serve(listener, Arc::clone(&store)));
     scene.runtime.block_on(feed(&scene.client, count, &store))?;
@@ -191,32 +160,12 @@ async fn feed(client: &Client, count: usize, store: &Mutex<SlowStore>) -> Outcom
 }
 
 impl Scene {
-    fn start(bench: &Bench, directory: &Path, setting: &str) -> Outcome<Self> {
-        let broker = bench.kalda.start_with(directory, &[setting])?;
+    fn start(bench: &Bench, directory: &Path, settings: &[&str]) -> Outcome<Self> {
+        let broker = bench.kalda.start_with(directory, settings)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let client =
             runtime.block_on(async { Client::builder(&broker.address.to_string()).build() })?;
         Ok(Self { broker, client, runtime })
-    }
-
-    /// Writes the keys, and then turns their table on until it has them.
-    fn commit_latest(
-        &self,
-        orders: &[Vec<u8>],
-        keys: impl Iterator<Item = usize>,
-    ) -> Outcome<Spent> {
-        self.runtime.block_on(async {
-            write(&self.client, "state", orders, keys).await?;
-            let (admin, begun, before) =
-                (self.client.admin(), Instant::now(), self.broker.cpu_seconds()?);
-            set(&admin, "state", &[("iceberg.mode", "schema"), ("iceberg.rows", "latest")]).await?;
-            while kalda_moves::jobs::of_table(&admin, "state").await.is_none() {}
-            await_tables(&admin).await?;
-            let (seconds, cpu_seconds) =
-                (begun.elapsed().as_secs_f64(), self.broker.cpu_seconds()? - before);
-            set(&admin, "state", &[("iceberg.mode", "off")]).await?;
-            Ok(Spent { seconds, cpu_seconds, peak_mib: self.broker.peak_mib()? })
-        })
     }
 
     /// Gives each topic a table in this namespace.
