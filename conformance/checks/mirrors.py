@@ -350,8 +350,7 @@ def over_tls(scene):
 
 
 CHECKS = {
-    f"Apache Kafka {KAFKA_TOOLS}: applications move with their transactions and offsets": functools.partial(from_apache, KAFKA_TOOLS),
-    **{f"Apache Kafka {it}: applications move with their transactions and offsets": Full(functools.partial(from_apache, it)) for it in ("3.9.2", *UNDER_ZOOKEEPER)},
+    **{f"Apache Kafka {it}: applications move with their transactions and offsets": Full(functools.partial(from_apache, it)) for it in (KAFKA_TOOLS, "3.9.2", *UNDER_ZOOKEEPER)},
     **{f"Apache Kafka {it}: a fenced switch while a producer and ten groups of each type run": Full(functools.partial(running_from_apache, it), alone=True) for it in (KAFKA_TOOLS, "3.9.2", *UNDER_ZOOKEEPER)},
     **replicated_sources.CHECKS,
     "slow store: empty responses below the high watermark get a longer wait, and then are a problem": Full(slow_source.with_a_slow_store),

@@ -400,7 +400,7 @@ CHECKS = {
     "one node: compaction waits for the table, and a record that cannot be read is named": Full(compacted_and_unreadable),
     "one node: the catalog needs a login and Read": Full(logins),
     "one node: only a trusted catalog gets the token": Full(token_over_tls),
-    "values: Avro, Protobuf and JSON Schema equal what pyarrow writes": values,
+    "values: Avro, Protobuf and JSON Schema equal what pyarrow writes": Full(values),
     "three nodes: each record is one row in S3, while nodes are killed": Full(killed),
     "three nodes: a frozen writer wakes up after its successor has committed": Full(frozen),
     "Java: Spark reads, merges and expires, and Kalda goes on": Full(spark_merges),

@@ -74,8 +74,9 @@ fn each_verb_succeeds() {
 
 /// The first line of each script says which fault it would find.
 macro_rules! scripts {
-    ($($name:ident)*) => {$(
+    (slow = $slow:meta; $($name:ident)*) => {$(
         #[test]
+        #[cfg_attr($slow, ignore = "takes long without optimisation")]
         fn $name() {
             let script = include_str!(concat!("scripts/", stringify!($name), ".txt")).parse().unwrap();
             play(&script, false).unwrap_or_else(|violation| panic!("{violation}"));
@@ -84,11 +85,21 @@ macro_rules! scripts {
 }
 
 scripts! {
+    slow = false;
+    a_deleted_topic_comes_back_whole
+    a_pause_from_a_wrong_clock_holds_up_no_record
+    a_refused_batch_is_not_overtaken
+    a_table_has_the_latest_row_of_each_key
+    copies_keep_groups_and_leave_out_aborted_records
+    deleted_records_stay_deleted_after_a_blackout
+}
+
+scripts! {
+    slow = debug_assertions;
     a_backup_notices_a_missed_tombstone_after_the_clock_was_set_back
     a_backup_stays_when_a_later_topic_of_the_name_is_shrunk
     a_broker_with_old_metadata_compacts_no_newer_record
     a_change_of_the_voters_needs_a_live_majority
-    a_deleted_topic_comes_back_whole
     a_deletion_waits_for_a_stopped_replica_that_can_be_elected
     a_disk_from_before_a_conversion_is_copied_again
     a_follower_learns_the_high_watermark_again_in_a_new_epoch
@@ -98,12 +109,10 @@ scripts! {
     a_mirror_follows_a_recovered_source
     a_mirror_passes_a_new_leader_epoch_at_the_start_of_a_segment
     a_new_topic_lists_no_offsets_of_a_deleted_one
-    a_pause_from_a_wrong_clock_holds_up_no_record
     a_power_cut_reopens_no_tiered_transaction
     a_reader_starts_a_partition_again_that_a_shrink_had_removed
     a_recovery_waits_for_the_task_of_an_interrupted_one
     a_refilled_segment_keeps_a_tiered_transaction_aborted
-    a_refused_batch_is_not_overtaken
     a_replica_on_a_new_disk_saves_the_start_of_its_leader
     a_replica_with_a_missing_file_serves_everything
     a_restore_gives_recovered_topics_their_groups
@@ -117,15 +126,12 @@ scripts! {
     a_share_group_on_a_view_skips_nothing_after_a_restore
     a_shrink_reports_the_repeats_of_a_group_that_stops_after_the_plan
     a_switch_that_fails_keeps_the_fence_of_one_that_succeeds
-    a_table_has_the_latest_row_of_each_key
     a_tiered_transaction_stays_aborted_after_two_crashes
     a_view_shows_no_deleted_record_to_a_group_below_the_start
     an_erasure_does_not_wait_for_a_deleted_diskless_topic
     an_erasure_reaches_an_earlier_topic_in_the_backups
     an_erasure_reaches_the_strays_of_an_abandoned_shrink
     an_erasure_waits_for_the_tiered_segments_of_an_earlier_topic
-    copies_keep_groups_and_leave_out_aborted_records
-    deleted_records_stay_deleted_after_a_blackout
     whole_replicas_lead_after_an_outage
 }
 
