@@ -366,6 +366,23 @@ pub(crate) async fn set(
     admin.alter_configs(resource, &changes(settings)).await.map_err(Error::about(subject(resource)))
 }
 
+/// Whether a cluster takes this setting of a group depends on its other settings, its topics and its features.
+pub(crate) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
+/// Like [`set`], but a refused dead letter topic keeps out no other setting. Returns that refusal.
+pub(crate) async fn set_possible(
+    admin: &Admin,
+    resource: &ConfigResource,
+    settings: &mut Settings,
+) -> Result<Option<Error>> {
+    match set(admin, resource, settings).await {
+        Err(error) if !error.is_retriable() && settings.remove(DEAD_LETTER_TOPIC).is_some() => {
+            set(admin, resource, settings).await.map(|()| Some(error))
+        }
+        done => done.map(|()| None),
+    }
+}
+
 /// Fails if [`set`] would.
 pub(crate) async fn check_set(
     admin: &Admin,

@@ -111,7 +111,9 @@ impl Access {
             let here = cluster_state::own_settings(target, &group, notes).await?;
             let mut new = settings.clone();
             new.retain(|name, _| !here.contains_key(name));
-            if let Err(error) = cluster_state::set(target, &group, &new).await {
+            if let Err(error) | Ok(Some(error)) =
+                cluster_state::set_possible(target, &group, &mut new).await
+            {
                 notes(format!("Not copied: {error}"));
             }
         }

@@ -177,14 +177,17 @@ pub async fn restore(
         }
     }
     // Only now, because a client may have created a topic in the meantime.
-    let others = match options.has(Part::Settings) {
+    let mut others = match options.has(Part::Settings) {
         true => state.plan_settings(admin, &topics, notes).await?,
         false => Vec::new(),
     };
     if !options.is_dry_run {
         // Defaults such as min.insync.replicas apply to the first new record.
-        for (resource, settings) in &others {
-            cluster_state::set(admin, resource, settings).await?;
+        for (resource, settings) in &mut others {
+            if let Some(refusal) = cluster_state::set_possible(admin, resource, settings).await? {
+                let cause = format!("a dead letter topic is not restored: {refusal}");
+                shortfalls.push(Shortfall { topic: None, partition: None, reach_ms: None, cause });
+            }
         }
         open_topics(admin, &planned, &recovered).await?;
         restore_access(admin, &state, options, &plan.marks, notes).await?;
@@ -464,7 +467,9 @@ async fn check_state(
         );
     }
     if options.has(Part::Settings) {
-        for (resource, settings) in state.plan_settings(admin, topics, &drop).await? {
+        for (resource, mut settings) in state.plan_settings(admin, topics, &drop).await? {
+            // The backup may bring the prefix that this name needs.
+            settings.remove(cluster_state::DEAD_LETTER_TOPIC);
             match cluster_state::check_set(admin, &resource, &settings).await {
                 Err(error) if !error.is_retriable() => {
                     return refuse(format!("{error} (--skip settings restores the rest)"));

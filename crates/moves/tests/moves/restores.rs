@@ -211,6 +211,34 @@ async fn a_time_between_backups_has_what_was_there_then() {
 }
 
 #[tokio::test]
+async fn a_dead_letter_topic_that_the_target_refuses_keeps_out_nothing_else() {
+    let prefix = [("errors.deadletterqueue.topic.name.prefix", "failed.")];
+    let (source, bucket) = (Cluster::start(&prefix).await, MemoryBucket::new());
+    let group = ConfigResource { kind: ResourceType::Group, name: "g".into() };
+    let changes = [
+        ("errors.deadletterqueue.topic.name", "failed.g"),
+        ("share.auto.offset.reset", "earliest"),
+    ]
+    .map(|(name, value)| ConfigChange {
+        name: name.to_owned(),
+        value: Some(value.to_owned()),
+        op: AlterOp::Set,
+    });
+    source.admin.alter_configs(&group, &changes).await.unwrap();
+    source.save(&bucket).await.unwrap();
+
+    let target = Cluster::start(&[]).await;
+    let restored = target.restore(&bucket, &RestoreOptions::default()).await.unwrap();
+    let [shortfall] = &restored.shortfalls[..] else { panic!("{:?}", restored.shortfalls) };
+    assert!(shortfall.cause.contains("must start with `dlq.`"), "{shortfall:?}");
+    let settings = target.admin.describe_configs(&group).await.unwrap();
+    let is_set = |change: ConfigChange| {
+        settings.iter().any(|it| it.name == change.name && it.value == change.value)
+    };
+    assert_eq!(changes.map(is_set), [false, true]);
+}
+
+#[tokio::test]
 async fn users_quotas_settings_and_acls_come_back_and_acls_need_an_authorizer() {
     let (source, bucket) = (Cluster::start(AUTHORIZER).await, MemoryBucket::new());
     let password = |password: &str| {
