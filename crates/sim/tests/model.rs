@@ -74,9 +74,9 @@ fn each_verb_succeeds() {
 
 /// The first line of each script says which fault it would find.
 macro_rules! scripts {
-    (slow = $slow:meta; $($name:ident)*) => {$(
+    (ignored = $ignored:tt; $($name:ident)*) => {$(
         #[test]
-        #[cfg_attr($slow, ignore = "takes long without optimisation")]
+        #[cfg_attr($ignored, ignore = "takes long without optimisation")]
         fn $name() {
             let script = include_str!(concat!("scripts/", stringify!($name), ".txt")).parse().unwrap();
             play(&script, false).unwrap_or_else(|violation| panic!("{violation}"));
@@ -85,7 +85,7 @@ macro_rules! scripts {
 }
 
 scripts! {
-    slow = false;
+    ignored = false;
     a_deleted_topic_comes_back_whole
     a_pause_from_a_wrong_clock_holds_up_no_record
     a_refused_batch_is_not_overtaken
@@ -95,7 +95,7 @@ scripts! {
 }
 
 scripts! {
-    slow = debug_assertions;
+    ignored = debug_assertions;
     a_backup_notices_a_missed_tombstone_after_the_clock_was_set_back
     a_backup_stays_when_a_later_topic_of_the_name_is_shrunk
     a_broker_with_old_metadata_compacts_no_newer_record
