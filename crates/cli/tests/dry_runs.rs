@@ -34,6 +34,7 @@ restore --from $B --topic t --rename t=restored
 schema register t-value long.avsc
 schema compatibility s-value NONE
 schema delete s-value
+schema undelete gone-value
 schema infer t --register
 schema copy http://$R
 store recover
@@ -112,6 +113,8 @@ async fn each_verb_is_refused_or_changes_nothing() {
         "topic delete gone",
         "acl allow bob read -t t",
         "schema register s-value long.avsc",
+        "schema register gone-value long.avsc",
+        "schema delete gone-value --yes",
         "feature downgrade share.version=1",
         &format!("backup --to {backups}"),
         &format!("backup --to {backups}"),

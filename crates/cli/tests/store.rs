@@ -385,6 +385,7 @@ async fn expired_objects_wait_and_no_recovery_brings_their_records_back() {
     let before = rig.records();
     rig.ok("configs --alter --topic tiered --add-config retention.bytes=100");
     rig.ok("topics --delete --topic diskless");
+    rig.ok("topic purge diskless");
     until("objects that wait", || {
         rig.check("").get("waiting") == Some(&10) && rig.files("kalda/topics/").len() == 1
     });
