@@ -149,6 +149,7 @@ async fn the_commands_in_the_history_undo_each_change() {
             shell.ok(entry["undo"][0].as_str().unwrap().strip_prefix("kalda ").unwrap());
         }
     };
+    shell.refuses("schema undelete s --version 1", "--version takes no other argument");
     shell.ok("schema undelete s");
     shell.refuses("schema undelete s 1", "no deleted version 1");
     shell.ok("user create carol --role reader --prefix t");

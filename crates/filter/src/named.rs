@@ -76,12 +76,18 @@ impl Named {
 /// What a user sees of a key without a schema, as JSON in one spelling. `None` for other text and bytes.
 #[must_use]
 pub fn shown_json(key: &[u8]) -> Option<String> {
-    let sorted = || {
-        let mut json = plain_json(key)?;
-        json.sort_all_objects();
-        Some(json.to_string())
-    };
-    java::number(key).or_else(sorted)
+    java::number(key).or_else(|| plain_json(key).map(sorted))
+}
+
+/// The one spelling that stands for all those of a JSON object or array. `None` for other keys.
+#[must_use]
+pub fn standard_spelling(key: &[u8]) -> Option<Vec<u8>> {
+    plain_json(key).filter(|json| json.as_str().is_none()).map(|json| sorted(json).into_bytes())
+}
+
+fn sorted(mut json: Value) -> String {
+    json.sort_all_objects();
+    json.to_string()
 }
 
 /// A string, an array or an object.

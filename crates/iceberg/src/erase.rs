@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use kalda_extensions::state::erasure::{ErasureTarget, Order};
 use kalda_extensions::tables::Name;
+use kalda_inspect::named::standard_spelling;
 
 use crate::commit::Change;
 use crate::files::Row;
@@ -89,9 +90,13 @@ impl Erasure {
             return Ok(true);
         }
         let (manifests, mut read) = (table.read_deletes().await?, 0);
-        let is_hit = |_, Row { place, key, .. }: Row<'_>| match place.filter(|_| !is_earlier) {
-            Some((partition, offset)) => self.order.covers(partition, offset, key),
-            None => self.order.names_key(key),
+        let is_hit = |_, Row { place, key, .. }: Row<'_>| {
+            let is_ordered = |key: Option<&[u8]>| match place.filter(|_| !is_earlier) {
+                Some((partition, offset)) => self.order.covers(partition, offset, key),
+                None => self.order.names_key(key),
+            };
+            is_ordered(key)
+                || key.and_then(standard_spelling).is_some_and(|key| is_ordered(Some(&key)))
         };
         for manifest in manifests.iter().filter(|it| it.content == 0) {
             let mut change = Change::default();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use kalda_client::ConsumedRecord;
 use kalda_filter::java::{self, reads_as_text};
-use kalda_filter::named::{Named, decode, encode, in_versions};
+use kalda_filter::named::{Named, decode, encode, in_versions, standard_spelling};
 use kalda_json::Value;
 use kalda_schemas::{Format, Framed, LIKELY_IDS, Schema, SchemaId, Side};
 
@@ -275,6 +275,10 @@ impl Meaning {
         self.key = Named::of_text(text);
         if self.key.values().contains(&text.into()) {
             self.add(Value::from(text).to_string().into(), Chance::With(Form::Quoted));
+        }
+        // By this one, tables find the spellings that the log has lost.
+        if let Some(bytes) = standard_spelling(text.as_bytes()) {
+            self.add(bytes, Chance::Certain);
         }
         java::rare_numbers(text).into_iter().for_each(|bytes| self.add(bytes, Chance::Rare));
         for bytes in java::integers(text) {

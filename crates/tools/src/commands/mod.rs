@@ -145,6 +145,10 @@ pub fn run(name: &str, args: &[String], read_log_dirs: ReadLogDirs) -> Outcome {
     }
     match error.kind() {
         ErrorKind::UnknownArgument if typed == "--man" => Ok(manual::print(under_kalda(command))?),
+        // In `schema delete s --version 2`, the user means another version, and success would be false.
+        ErrorKind::DisplayVersion if args.len() > 1 => Err(Failure::usage(format!(
+            "--version takes no other argument. `kalda {name} --help` shows the usage."
+        ))),
         ErrorKind::DisplayVersion => Ok(print_line(KAFKA_VERSION)?),
         ErrorKind::DisplayHelp => Ok(print_line(error.to_string().trim_end())?),
         _ => Err(Failure::usage(error.to_string().trim_end())),

@@ -314,8 +314,8 @@ fn undelete(request: &Request) -> Outcome {
     let deleted = send(request, "GET", &format!("{path}?deletedOnly=true"), None)?;
     let mut versions = deleted.as_array().cloned().unwrap_or_default();
     let asked = &request.words[1..];
-    let is_deleted = |word: &String| versions.iter().any(|version| version.to_string() == *word);
-    if let Some(other) = asked.iter().find(|word| !is_deleted(word)) {
+    let numbers = Vec::from_iter(versions.iter().map(ToString::to_string));
+    if let Some(other) = asked.iter().find(|word| !numbers.contains(word)) {
         return Err(Failure::Message(format!("{name} has no deleted version {other}.")));
     } else if versions.is_empty() {
         return Err(Failure::Message(format!("{name} has no deleted versions.")));

@@ -88,8 +88,11 @@ impl Transactions {
         {
             let txn = *txn;
             self.ahead.pop_front();
-            let begun = Aborted { txn, has_batch: false };
-            self.aborted.entry(txn.producer_id.0).or_insert(begun);
+            // A reader that starts behind the marker would take the producer's later batches for aborted.
+            if txn.last_offset.0 >= offset {
+                let begun = Aborted { txn, has_batch: false };
+                self.aborted.entry(txn.producer_id.0).or_insert(begun);
+            }
         }
     }
 }

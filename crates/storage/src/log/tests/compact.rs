@@ -201,6 +201,20 @@ fn a_tombstone_is_removed_at_its_delete_horizon() {
 }
 
 #[test]
+fn an_abort_in_the_clean_part_hides_no_later_transaction_of_its_producer() {
+    let mut rig = Rig::new(compacted());
+    put(&mut rig, &[("a", Some("old"))]); // 0
+    for (sequence, value, commits) in [(0, Some("aborted"), false), (1, None, true)] {
+        rig.append(&keyed(of_producer(1, sequence, true), &[("a", value)], 1000)); // 1 and 3
+        rig.log.append_control(marker(1, 0, commits, 0), LeaderEpoch(0), WallMs(0)).unwrap();
+        rig.log.on_high_watermark(rig.log.log_end_offset());
+        roll(&mut rig);
+        compact(&mut rig.log, UNBOUNDED, WallMs(1_000)).unwrap();
+    }
+    assert_eq!(offsets(&rig), [3], "the tombstone replaces the old value");
+}
+
+#[test]
 fn aborted_records_are_removed_and_markers_after_their_last_batch() {
     let mut rig = Rig::new(LogConfig { delete_retention_ms: 100, ..compacted() });
     put(&mut rig, &[("a", Some("kept"))]); // 0
