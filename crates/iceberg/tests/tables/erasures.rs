@@ -56,7 +56,7 @@ async fn no_object_keeps_a_trace_although_the_erasure_fails_at_any_request() {
 
 #[tokio::test]
 async fn a_json_key_is_found_with_its_fields_in_any_order() {
-    let mut scene = Scene::new().await;
+    let scene = Scene::new().await;
     scene.write(0, r#"{"y":2,"x":1} {"y":1,"x":2}"#).await;
     scene.turn().await.unwrap();
     let mut erasure = erasure(&scene, ErasureTarget::key(br#"{"x":1,"y":2}"#, [1; 16]), 2);
