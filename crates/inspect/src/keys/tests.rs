@@ -87,9 +87,10 @@ fn a_key_is_encoded_with_every_version() {
 #[test]
 fn a_field_with_its_default_is_the_same_key_as_none() {
     let erasable = |text| meaning(Key::Text(text), Format::Avro, &[V1, V2]).erasable().split_off(1);
-    for text in [r#"{"id":1}"#, r#"{"region":"eu","id":1}"#] {
-        assert_eq!(erasable(text), [framed(1, b"\x02"), framed(2, b"\x02\x04eu")]);
-    }
+    let both = [framed(1, b"\x02"), framed(2, b"\x02\x04eu")];
+    assert_eq!(erasable(r#"{"id":1}"#), both);
+    let standard = [br#"{"id":1,"region":"eu"}"#.to_vec()];
+    assert_eq!(erasable(r#"{"region":"eu","id":1}"#), [&both[..], &standard].concat());
     assert_eq!(erasable(r#"{"id":1,"region":"us"}"#), [framed(2, b"\x02\x04us")]);
     let misfit = meaning(Key::Text("1"), Format::Avro, &[V1, V2]);
     assert!(misfit.misfit().is_some_and(|why| why.contains("expected K")), "{misfit:?}");
