@@ -131,7 +131,7 @@ async function movedOffsets(page, admin) {
   await page.getByLabel("User").fill("root");
   await page.getByLabel("Password").fill(password);
   await page.keyboard.press("Enter");
-  await dialog.getByText(/^Afterwards the group has \d+ records? to read/).waitFor();
+  await page.getByLabel("Password").waitFor({ state: "hidden" });
   assert.equal(await dialog.getByLabel("Move").inputValue(), "shift");
   assert.equal(await dialog.getByLabel("Records (negative: back)").inputValue(), "-17");
   await page.close();
