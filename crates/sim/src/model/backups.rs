@@ -172,8 +172,7 @@ impl Player {
         let target = if step.verb == Verb::Restore { &*step.name } else { COPY };
         let ended = self.restore_topic(step, (place, Point::Backup(number)), target).await?;
         if let Ended::Done(Restored { shortfalls, .. }) = &ended
-            // An erasure by offset in another topic of the name is reported, whatever the backup holds.
-            && shortfalls.iter().any(|it| !it.cause.starts_with("an erased record may return"))
+            && !shortfalls.is_empty()
         {
             return broken("a whole backup falls short", format!("{shortfalls:?}"));
         }
