@@ -38,7 +38,7 @@ pub enum Owner {
 }
 
 impl Retention {
-    /// `None` if rows stay for ever.
+    /// `None` if the table has no retention limit.
     #[must_use]
     pub fn of(settings: &Settings) -> Option<Self> {
         Some(Self { rows_ms: settings.row_retention_ms?, snapshots_ms: settings.retention_ms })
