@@ -127,11 +127,14 @@ async function movedOffsets(page, admin) {
   const dialog = page.getByRole("dialog");
   await dialog.getByLabel("Move").selectOption("shift");
   await dialog.getByLabel("Records (negative: back)").fill("-17");
+  const preview = dialog.getByText("Afterwards the group has 0 records to read.");
+  await preview.waitFor();
   assert((await page.request.post("/api/logout", { data: {} })).ok());
   await page.getByLabel("User").fill("root");
   await page.getByLabel("Password").fill(password);
   await page.keyboard.press("Enter");
   await page.getByLabel("Password").waitFor({ state: "hidden" });
+  await preview.waitFor();
   assert.equal(await dialog.getByLabel("Move").inputValue(), "shift");
   assert.equal(await dialog.getByLabel("Records (negative: back)").inputValue(), "-17");
   await page.close();
