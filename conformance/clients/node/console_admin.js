@@ -129,14 +129,20 @@ async function movedOffsets(page, admin) {
   await dialog.getByLabel("Records (negative: back)").fill("-17");
   const preview = dialog.getByText("Afterwards the group has 0 records to read.");
   await preview.waitFor();
-  assert((await page.request.post("/api/logout", { data: {} })).ok());
+  // The session ends just before the next preview, which must come after the login.
+  const logout = async (route) => {
+    assert((await page.request.post("/api/logout", { data: {} })).ok());
+    await route.continue();
+  };
+  await page.route("**/preview", logout, { times: 1 });
+  await dialog.getByLabel("Records (negative: back)").fill("-18");
   await page.getByLabel("User").fill("root");
   await page.getByLabel("Password").fill(password);
   await page.keyboard.press("Enter");
   await page.getByLabel("Password").waitFor({ state: "hidden" });
   await preview.waitFor();
   assert.equal(await dialog.getByLabel("Move").inputValue(), "shift");
-  assert.equal(await dialog.getByLabel("Records (negative: back)").inputValue(), "-17");
+  assert.equal(await dialog.getByLabel("Records (negative: back)").inputValue(), "-18");
   await page.close();
 }
 

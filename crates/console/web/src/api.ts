@@ -131,7 +131,7 @@ export interface Loaded<T> {
 const LATE_MS = 7000;
 /** A connection can die in silence. */
 const GIVE_UP_MS = 120_000;
-const RETRY_MS = 2000;
+export const RETRY_MS = 2000;
 /** What takes long in a large cluster is loaded less often, but the page must notice a repair. */
 const SLOW_PAUSE_MS_MAX = 5000;
 

@@ -1,6 +1,6 @@
 // Moves the offsets of a group. The preview shows the change; applying commits exactly what it shows.
 import { useEffect, useState } from "preact/hooks";
-import { path, post, useData } from "../api";
+import { type Failure, RETRY_MS, path, post, useData } from "../api";
 import { count, many } from "../format";
 import { useChange } from "../once";
 import { Command, Dialog, Problem, Table, quoted, useCommand, useSession } from "../ui";
@@ -50,19 +50,32 @@ export function Reset({ first, onMoved, onClose }: { first: Described; onMoved: 
   const isComplete = kind === "earliest" || kind === "latest" || (value !== "" && !Number.isNaN(number));
   useEffect(() => {
     let isCurrent = true;
+    let timer: number | undefined;
     setChanges(undefined);
     setError(undefined);
     applying.reset();
     if (isComplete) {
       const to = kind === "earliest" || kind === "latest" ? { kind } : { kind, value: number };
       const wanted = { topic: topic || null, partition: partition ? Number(partition) : null, to };
-      post<{ offsets: Change[] }>(path("groups", group.id, "preview"), wanted).then(
-        (preview) => isCurrent && setChanges(preview.offsets),
-        (failure: Error) => isCurrent && setError(failure.message),
-      );
+      const ask = (): Promise<void> =>
+        post<{ offsets: Change[] }>(path("groups", group.id, "preview"), wanted).then(
+          (preview) => {
+            if (!isCurrent) return;
+            setChanges(preview.offsets);
+            setError(undefined);
+          },
+          ({ status, message }: Failure) => {
+            if (!isCurrent) return;
+            setError(message);
+            // A new login, or the repair of a node, lets the same request succeed.
+            if (status === 0 || status === 401 || status >= 500) timer = setTimeout(ask, RETRY_MS);
+          },
+        );
+      void ask();
     }
     return () => {
       isCurrent = false;
+      clearTimeout(timer);
     };
     // The members commit when they leave.
   }, [topic, partition, kind, value, turn, done === undefined && isActive]);
