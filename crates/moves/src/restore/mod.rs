@@ -417,27 +417,19 @@ fn plan_topics(
         };
         let largest =
             i64::try_from(histories.iter().map(size).max().unwrap_or(0)).unwrap_or(i64::MAX);
-        // Retention removes whole segments, so the source has had up to one more.
-        let segment = planned.limit("segment.bytes").unwrap_or(0);
-        if let Some(limit) =
-            planned.limit("retention.bytes").filter(|limit| largest - segment > *limit)
-            && !options.keeps_retention
-            && !options.settings.contains_key("retention.bytes")
-        {
-            return refuse(format!(
-                "nothing was restored, because retention.bytes={limit} would delete restored records of {name} at once. Add --config retention.bytes=-1 to keep them, or --keep-retention"
-            ));
+        let age_ms = oldest_ms.map_or(0, |ms| now_ms - ms);
+        for (setting, restored) in [("retention.bytes", largest), ("retention.ms", age_ms)] {
+            if let Some(limit) = planned.limit(setting).filter(|limit| restored > *limit)
+                && !options.keeps_retention
+                && !options.settings.contains_key(setting)
+            {
+                return refuse(format!(
+                    "nothing was restored, because {setting}={limit} can delete restored records of {name} at once. Add --config {setting}=-1 to keep them, or --keep-retention to let them expire"
+                ));
+            }
         }
         let Some(retention_ms) = planned.limit("retention.ms") else { return Ok(planned) };
         let is_old = now_ms.saturating_sub(snapshot.times.decided_ms) > retention_ms / 2;
-        let age_ms = oldest_ms.map_or(0, |ms| now_ms - ms);
-        // The oldest segment of any topic has records of up to twice that age, which the source was about to delete.
-        let is_lost = age_ms > retention_ms && (is_old || age_ms / 2 > retention_ms);
-        if is_lost && !options.keeps_retention && !options.settings.contains_key("retention.ms") {
-            return refuse(format!(
-                "nothing was restored, because retention.ms={retention_ms} would delete restored records of {name} at once. Add --config retention.ms=-1 to keep them, or --keep-retention"
-            ));
-        }
         if is_old || age_ms > retention_ms {
             notes(format!(
                 "Retention will soon delete records of {name}; --config retention.ms=-1 keeps them."

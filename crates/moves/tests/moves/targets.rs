@@ -69,7 +69,7 @@ async fn a_dry_run_finds_too_little_room_lost_packs_and_expired_records() {
     let (target, notes) = (Cluster::start(&[]).await, Mutex::new(Vec::new()));
     let note = |note| notes.lock().push(note);
     let error = target.restore(&bucket, &DRY()).await.unwrap_err();
-    assert!(error.to_string().contains("would delete restored records of old at once"), "{error}");
+    assert!(error.to_string().contains("can delete restored records of old at once"), "{error}");
     kalda_moves::restore(&target.admin, &repository(&bucket), &expiring, &note).await.unwrap();
     assert_eq!(
         *notes.lock(),
@@ -80,6 +80,23 @@ async fn a_dry_run_finds_too_little_room_lost_packs_and_expired_records() {
     }
     let error = target.restore(&bucket, &DRY()).await.unwrap_err();
     assert!(error.to_string().contains("--exclude large,old"), "{error}");
+}
+
+#[tokio::test]
+async fn a_fresh_backup_is_refused_if_a_topic_has_just_passed_its_retention() {
+    let target = Cluster::start(&[]).await;
+    for (setting, limit) in [("retention.ms", "3600000"), ("retention.bytes", "50")] {
+        let (source, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+        source.create("t", 1, &[(setting, limit)]).await;
+        let now_ms = source.admin.environment().clock.wall_ms().0;
+        let old = record("t", "a").timestamp(now_ms - 3_660_000);
+        source.producer().send(old).await.unwrap().await.unwrap();
+        source.save(&bucket).await.unwrap();
+        let error = target.restore(&bucket, &DRY()).await.unwrap_err().to_string();
+        assert!(error.contains(&format!("{setting}={limit} can delete")), "{error}");
+        let settings = [(setting.to_owned(), "-1".to_owned())].into();
+        target.restore(&bucket, &RestoreOptions { settings, ..DRY() }).await.unwrap();
+    }
 }
 
 #[tokio::test]

@@ -293,6 +293,7 @@ impl Player {
         let options = RestoreOptions {
             point: Point::Backup(number),
             excluded: Some(&excluded),
+            keeps_retention: true,
             ..RestoreOptions::default()
         };
         if let Ended::Refused(why) = self.run_restore(step, place, &options).await? {

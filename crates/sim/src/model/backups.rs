@@ -171,8 +171,14 @@ impl Player {
         };
         let target = if step.verb == Verb::Restore { &*step.name } else { COPY };
         let ended = self.restore_topic(step, (place, Point::Backup(number)), target).await?;
+        // A restore cannot tell which record an offset meant under a later id of the topic, and must say so.
+        let is_later = |(name, id_step): &(String, usize)| {
+            (*name == step.name || name == target) && *id_step != saved.id_step
+        };
+        let is_unsure = self.history.borrow().erased_by_offset.iter().any(is_later);
+        let is_due = |cause: &str| is_unsure && cause.starts_with("an erased record may return");
         if let Ended::Done(Restored { shortfalls, .. }) = &ended
-            && !shortfalls.is_empty()
+            && !shortfalls.iter().all(|shortfall| is_due(&shortfall.cause))
         {
             return broken("a whole backup falls short", format!("{shortfalls:?}"));
         }
@@ -262,6 +268,7 @@ impl Player {
             point,
             filter: Some(&|it| it == name),
             renames: renames.into_iter().collect(),
+            keeps_retention: true,
             ..RestoreOptions::default()
         };
         self.run_restore(step, place, &options).await

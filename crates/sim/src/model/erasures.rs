@@ -39,6 +39,10 @@ impl Player {
             }
             erase::close(admin, name, order.id).await
         };
+        if !by_key {
+            let id_step = self.promises.borrow_mut().topic(name).id_step;
+            self.history.borrow_mut().erased_by_offset.insert((name.to_owned(), id_step));
+        }
         let ended = self.command(step, erase).await?;
         if ended != Ended::Done(()) {
             return Ok(ended);

@@ -64,6 +64,8 @@ pub(super) struct History {
     pub(super) tables: BTreeMap<String, (usize, String, usize)>,
     /// The records that were restored under another name.
     pub(super) copied: BTreeSet<Id>,
+    /// The topics with an erasure by offset, and the step that had given each its id.
+    pub(super) erased_by_offset: BTreeSet<(String, usize)>,
 }
 
 impl Player {
