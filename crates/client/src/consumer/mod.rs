@@ -16,7 +16,7 @@ mod stream;
 mod truncation;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kalda_model::{BrokerId, LeaderEpoch, Offset, TopicPartition, Uuid};
@@ -89,6 +89,8 @@ enum Awaited {
 pub struct Consumer {
     config: ConsumerConfig,
     cluster: Arc<Cluster>,
+    /// Further connections, for requests that must not wait behind a Fetch.
+    beside: OnceLock<Arc<Cluster>>,
     assigned: BTreeMap<TopicPartition, Assigned>,
     /// Fetched records that no poll has returned yet, in order of arrival.
     buffered: VecDeque<Fetched>,
@@ -123,6 +125,7 @@ impl Consumer {
         Self {
             config,
             cluster,
+            beside: OnceLock::new(),
             assigned: BTreeMap::new(),
             buffered: VecDeque::new(),
             jobs: JoinSet::new(),

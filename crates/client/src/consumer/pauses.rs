@@ -102,7 +102,14 @@ impl Consumer {
         spec: OffsetSpec,
     ) -> Result<BTreeMap<TopicPartition, ListedOffset>> {
         let specs = partitions.iter().map(|partition| (partition.clone(), spec)).collect();
-        let admin = Admin::new(self.cluster.clone());
+        // A broker serves the requests of a connection in order, and holds a Fetch until it has records.
+        let cluster = match self.fetching.is_empty() {
+            true => &self.cluster,
+            false => {
+                self.beside.get_or_init(|| self.cluster.another(self.cluster.config().clone()))
+            }
+        };
+        let admin = Admin::new(cluster.clone());
         let listed = admin.list_offsets_as(&specs, self.config.isolation_level).await?;
         listed.into_iter().map(|(partition, offset)| Ok((partition, offset?))).collect()
     }

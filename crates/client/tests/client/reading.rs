@@ -261,3 +261,18 @@ async fn a_consumer_that_retention_overtakes_reads_the_records_that_remain() {
     consumer.seek(&partition, Seek::Offset(4)).unwrap();
     assert_eq!(numbers(&consumer.poll(LONG).await.unwrap()), [5, 6, 7, 8, 9]);
 }
+
+#[tokio::test]
+async fn a_lookup_of_offsets_does_not_wait_behind_a_fetch() {
+    let broker = Broker::start().await;
+    let waiting = broker.client().set("fetch.max.wait.ms", "600000");
+    let client = waiting.set("request.timeout.ms", "700000").build().unwrap();
+    client.producer().unwrap().send(Record::to("t").value("x")).await.unwrap().await.unwrap();
+    let (mut consumer, all) = (client.consumer().unwrap(), [TopicPartition::new("t", 0)]);
+    consumer.assign(all.clone());
+    consumer.seek(&all[0], Seek::Offset(0)).unwrap();
+    consumer.next().await.unwrap();
+    assert!(consumer.poll(Duration::from_millis(50)).await.unwrap().is_empty());
+    let listed = tokio::time::timeout(LONG, consumer.list_offsets(&all, OffsetSpec::Latest));
+    assert_eq!(listed.await.unwrap().unwrap()[&all[0]].offset, Some(Offset(1)));
+}

@@ -252,10 +252,10 @@ async fn alter(
     for topic in request.topics {
         let id = image.topics.by_name(&topic.topic_name).map(|it| it.id);
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for partition in topic.partitions {
+        let results = in_order(&topic.partitions, |partition| {
             let index = partition.partition_index;
             let progress = Progress::decode(&partition.kalda_progress);
-            let altered = match is_known(&topic.topic_name, index) {
+            let request = match is_known(&topic.topic_name, index) {
                 Some(_) if progress.is_none() && !partition.kalda_progress.is_empty() => {
                     Err(ErrorCode::InvalidRequest)
                 }
@@ -263,15 +263,19 @@ async fn alter(
                     let key = ShareKeyOf { group: group.clone(), topic_id, partition: index };
                     let start = Some(Offset(partition.start_offset.max(0)));
                     let progress = progress.filter(|_| stores_marks(&image));
-                    let request = InitializeShareState { key, state_epoch, start, progress };
-                    let altered = persister::ask(&cx.broker.coordinators, request).await;
-                    initialized.extend(altered.is_ok().then_some((topic_id, index)));
-                    let (name, start) = (&topic.topic_name, partition.start_offset);
-                    moves.extend(altered.is_ok().then(|| format!("{name}-{index} to {start}")));
-                    altered
+                    Ok(InitializeShareState { key, state_epoch, start, progress })
                 }
                 None => Err(ErrorCode::UnknownTopicOrPartition),
             };
+            let broker = Arc::clone(&cx.broker);
+            async move { persister::ask(&broker.coordinators, request?).await }
+        });
+        for (partition, altered) in topic.partitions.iter().zip(results.await) {
+            let (name, index) = (&topic.topic_name, partition.partition_index);
+            if let (Ok(()), Some(topic_id)) = (&altered, id) {
+                initialized.push((topic_id, index));
+                moves.push(format!("{name}-{index} to {}", partition.start_offset));
+            }
             let error = altered.err().unwrap_or(ErrorCode::None);
             partitions.push(AlterShareGroupOffsetsResponsePartition {
                 partition_index: index,
