@@ -10,6 +10,7 @@ pub mod health;
 pub mod hot_keys;
 pub mod keys;
 pub mod lag;
+mod partitioner;
 pub mod partitions;
 pub mod queue;
 pub mod reader;
@@ -25,4 +26,5 @@ pub mod users;
 pub mod webhook;
 
 pub use kalda_filter::{java, named};
+pub use partitioner::Partitioner;
 pub use search::{LeaderSearch, RecordFilter};

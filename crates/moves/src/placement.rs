@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use indexmap::IndexMap;
 use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Admin, Consumer, OffsetSpec, Record, Result, Seek, TopicPartition};
 
@@ -23,8 +24,8 @@ const ODDS_MIN: f64 = 10_000.0;
 #[derive(Debug, Default)]
 pub struct KeySample {
     count: usize,
-    /// The partitions that have each key.
-    keys: BTreeMap<Vec<u8>, BTreeSet<usize>>,
+    /// The partitions that have each key. `produce` looks up the key of each record here.
+    keys: IndexMap<Vec<u8>, BTreeSet<usize>, ahash::RandomState>,
 }
 
 /// Chooses the partitions of new records. The default leaves that to the producer.
@@ -41,7 +42,7 @@ impl KeySample {
     /// An empty sample of a topic with `count` partitions.
     #[must_use]
     pub fn new(count: i32) -> Self {
-        Self { count: count.max(0) as usize, keys: BTreeMap::new() }
+        Self { count: count.max(0) as usize, keys: IndexMap::default() }
     }
 
     /// Adds a key that this partition has.
