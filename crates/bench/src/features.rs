@@ -236,7 +236,7 @@ impl<'a> Scene<'a> {
             produce(1)?;
             let before = subject.broker.cpu_seconds()?;
             run(format!(
-                "kalda topic alter {topic} -c cleanup.policy=compact -c min.cleanable.dirty.ratio=0.01"
+                "kalda topic alter {topic} -c cleanup.policy=compact -c min.cleanable.dirty.ratio=0.01 --yes"
             ))?;
             let (checkpoint, start) = (
                 subject.directory.path().join("data/cleaner-offset-checkpoint"),
