@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use kalda_client::ConsumedRecord;
 use serde::{Deserialize, Serialize};
 
+use crate::schema::decimal;
+
 /// The property with the [`Shapes`].
 pub(crate) const SHAPES: &str = "kalda.source-columns";
 /// So many shapes stay after the last partition has left them.
@@ -77,6 +79,23 @@ impl Shapes {
 }
 
 fn alteration(old: &Columns, dropped: &BTreeSet<String>, new: &Columns) -> Option<String> {
+    let converted = new.iter().find_map(|(name, (kind, _))| {
+        let (former, _) = old.get(name).filter(|(former, _)| !keeps_values(former, kind))?;
+        Some(format!("the database has converted the column {name} from {former} to {kind}"))
+    });
+    converted.or_else(|| addition(old, dropped, new))
+}
+
+/// Whether the table's column shows the values that the database has after a change of the type.
+fn keeps_values(former: &str, kind: &str) -> bool {
+    let has_same_scale =
+        decimal(former).zip(decimal(kind)).is_some_and(|(old, new)| old.1 == new.1);
+    let is_exact =
+        matches!((former, kind), ("int", "long") | ("long", "int") | ("float", "double"));
+    former == kind || has_same_scale || is_exact
+}
+
+fn addition(old: &Columns, dropped: &BTreeSet<String>, new: &Columns) -> Option<String> {
     let mut added = new.iter().filter(|(name, _)| !old.contains_key(*name));
     added.find_map(|(name, (kind, is_filled))| {
         let mut missing = old.iter().filter(|(name, _)| !new.contains_key(*name));

@@ -10,6 +10,7 @@ use kalda_client::{Client, ClientBuilder};
 use kalda_extensions::tables::{self, Settings};
 use kalda_inspect::schemas::Schemas;
 use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -20,6 +21,7 @@ use crate::convert::{Converter, Own};
 use crate::deletes::{DeleteFiles, Deletes};
 use crate::grace::Grace;
 use crate::index::{Index, Scratch};
+use crate::late::{FORGOTTEN, Forgotten, Late};
 use crate::manifests::DataFile;
 use crate::metadata::{ORIGINS, Update};
 use crate::reading::{self, Logs, Reading};
@@ -367,11 +369,11 @@ impl Writer {
         if has_changes && !index.fill(table, &self.scratch, end).await? {
             return Ok((Progress { rows: 0, lag }, None));
         }
-        let shapes = table.property(SHAPES).map(serde_json::from_str::<Shapes>).transpose();
-        let (shapes, bad_rows) =
-            (shapes.map_err(damaged(SHAPES))?.unwrap_or_default(), BadRows::of(table, &before));
+        let (shapes, bad_rows) = (json_of::<Shapes>(table, SHAPES)?, BadRows::of(table, &before));
+        let forgotten: Forgotten = json_of(table, FORGOTTEN)?;
         let mut converter =
             Converter::new(wish, &self.registry, schema.clone(), bad_rows, shapes.clone())?;
+        converter.late = Late::new(forgotten.clone(), logs.len());
         let mut rows = Rows { positions: before.clone(), ..Rows::default() };
         let reading = Reading::after(&self.client, wish, logs, &mut rows.positions)?;
         let mut owed = state::owed(table, logs, &before);
@@ -384,6 +386,7 @@ impl Writer {
         // Compaction may also pass during the reading. The first check only keeps a paused table from writing files.
         owed.retain(|index, _| rows.positions.get(index) != before.get(index));
         compaction::check(&self.client, wish, &owed).await?;
+        converter.check_late(&self.client, logs, &before).await?;
         converter.finish_file()?;
         let bytes: usize = converter.finished.iter().map(|it| it.content.len()).sum();
         let held = (is_latest || bytes as u64 > UNLOCKED_BYTES_MAX).then_some(held);
@@ -397,7 +400,10 @@ impl Writer {
             true => {
                 let unread =
                     Unread::find(&self.uncommitted, logs, &rows.positions, &mut converter).await?;
-                table.replace(index, converter.keys, rows.files, &unread, wish.delete_files).await?
+                let tombstones = (&unread, &mut converter.late.forgotten);
+                table
+                    .replace(index, converter.keys, rows.files, tombstones, wish.delete_files)
+                    .await?
             }
             false => Change { added: rows.files, ..Change::default() },
         };
@@ -413,6 +419,10 @@ impl Writer {
             }
             if converter.shapes != shapes {
                 properties.insert(SHAPES.to_owned(), json!(converter.shapes).to_string());
+            }
+            if converter.late.forgotten != forgotten {
+                properties
+                    .insert(FORGOTTEN.to_owned(), json!(converter.late.forgotten).to_string());
             }
             if converter.schema.origins != schema.origins {
                 properties.insert(ORIGINS.to_owned(), json!(converter.schema.origins).to_string());
@@ -487,6 +497,7 @@ impl Rows {
                 Ok(Some(records)) => records,
                 ended => return Ok(ended.err()),
             };
+            converter.read_ahead(&records);
             for record in &records {
                 let position = self.positions.entry(record.partition.partition).or_default();
                 reading::check_follows(record, position)?;
@@ -516,6 +527,14 @@ impl Rows {
         }
         Ok(())
     }
+}
+
+/// The value of a property with JSON.
+fn json_of<T: DeserializeOwned + Default>(table: &Table<'_>, property: &str) -> Result<T> {
+    table
+        .property(property)
+        .map_or_else(|| Ok(T::default()), serde_json::from_str)
+        .map_err(damaged(property))
 }
 
 async fn create<'a>(

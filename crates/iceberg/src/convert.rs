@@ -1,16 +1,19 @@
 //! Turns records into rows. A record whose value does not decode becomes a row with its bytes and the reason.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use kalda_client::ConsumedRecord;
 use kalda_extensions::tables::{ERRORS, Envelope, Errors, Mode, Rows, Settings};
 use kalda_inspect::schemas::Schemas;
 use kalda_schemas::columns::{Cell, Cells, Columns, Field, Type};
-use kalda_schemas::{Format, SchemaId, SelfDescribed, Side};
+use kalda_schemas::{Format, Framed, SchemaId, SelfDescribed, Side};
 
+use crate::ahead::Ahead;
 use crate::alterations::Shapes;
 use crate::envelope::{self, Event};
 use crate::files::{Finished, NewFile, Plan, Row};
+use crate::late::Late;
 use crate::latest::Keys;
 use crate::lookup::{self, Found, KeyJson, Lookup, NO_SCHEMA, SCHEMAS_MAX};
 use crate::schema::Schema;
@@ -43,7 +46,7 @@ pub(crate) enum Own {
 
 /// The rows of one commit.
 pub(crate) struct Converter<'a> {
-    wish: &'a Wish,
+    pub(crate) wish: &'a Wish,
     lookup: Lookup<'a>,
     own: Own,
     /// The schema of the table, with the columns that the records have added.
@@ -53,14 +56,21 @@ pub(crate) struct Converter<'a> {
     pub(crate) finished: Vec<Finished>,
     /// Empty unless the table has only the latest rows.
     pub(crate) keys: Keys,
+    pub(crate) late: Late,
     pub(crate) bad_rows: BadRows,
     pub(crate) shapes: Shapes,
     /// The schema of each partition's last row, whose columns the shapes have.
     shaped: BTreeMap<i32, SchemaId>,
+    /// The columns of each schema that have an interval as microseconds.
+    intervals: BTreeMap<SchemaId, Vec<String>>,
     /// For rows without columns of a schema.
     plain: Plan,
     /// The columns of each message, and their places in the file.
     plans: BTreeMap<(SchemaId, usize), Result<(Columns, Plan), String>>,
+    /// The id in the last value, and its schema. The next values probably have the same.
+    last: Option<(Option<SchemaId>, Arc<Found>)>,
+    /// Values that have been decoded with that schema.
+    ahead: Option<(SchemaId, Ahead)>,
     cells: Cells,
     /// The values of an envelope.
     event: Cells,
@@ -147,7 +157,7 @@ impl<'a> Converter<'a> {
             schema.columns.iter().any(|it| !it.name.starts_with("_kafka_") && it.name != "value");
         let (schema, plain) = own.plain(wish.settings.mode, &schema)?;
         let file = NewFile::new(&schema)?;
-        let (finished, keys, shaped, plans, cells, event) = Default::default();
+        let (finished, keys, late, shaped, intervals, plans, cells, event) = Default::default();
         Ok(Self {
             wish,
             lookup,
@@ -156,14 +166,36 @@ impl<'a> Converter<'a> {
             file,
             finished,
             keys,
+            late,
             bad_rows,
             shapes,
             shaped,
+            intervals,
             plain,
             plans,
+            last: None,
+            ahead: None,
             cells,
             event,
         })
+    }
+
+    /// Prepares the records that [`add`](Self::add) gets next.
+    pub(crate) fn read_ahead(&mut self, records: &[ConsumedRecord]) {
+        let (last, plans) = (self.last.as_ref(), &self.plans);
+        let last = last.filter(|_| self.wish.settings.envelope == Envelope::None);
+        self.ahead = last.map(|(id, found)| {
+            let decode = |record: &ConsumedRecord, cells: &mut Cells| {
+                let value = record.value.as_deref()?;
+                let framed = lookup::framed(record, value, Side::Value);
+                let has_the_schema = framed.map(|framed| framed.id) == *id;
+                let (message, data) =
+                    has_the_schema.then(|| message_of(found, framed, value))??;
+                let (columns, _) = plans.get(&(found.id, message))?.as_ref().ok()?;
+                found.schema.read_cells(columns, data, cells).ok()
+            };
+            (found.id, Ahead::of(records, decode))
+        });
     }
 
     /// Adds the row of a record. After an error, it has added nothing.
@@ -211,6 +243,13 @@ impl<'a> Converter<'a> {
         self.file.add(&self.plain, &self.cells).map(|()| self.on_added(head))
     }
 
+    /// Compares the new rows with a record that an earlier turn has read.
+    pub(crate) async fn on_earlier(&mut self, record: &ConsumedRecord) -> Result<()> {
+        let key_json = self.key_json(record).await?;
+        self.keys.on_earlier(Head::of(record, &key_json).row(), &key_json.others);
+        Ok(())
+    }
+
     pub(crate) async fn key_json(&mut self, record: &ConsumedRecord) -> Result<KeyJson> {
         match record.key.as_deref().and_then(|key| self.self_described(key)) {
             Some(key) => Ok(KeyJson { own: Some(key.payload.to_string()), others: Vec::new() }),
@@ -245,6 +284,7 @@ impl<'a> Converter<'a> {
         }
         if self.wish.settings.rows == Rows::Latest {
             self.keys.add(head.row(), &head.key_json.others);
+            self.late.on_row(head.row(), &head.key_json.others);
         }
     }
 
@@ -280,15 +320,15 @@ impl<'a> Converter<'a> {
             }
             Err(why) => return Ok(Err(Flaw::Value(why))),
         };
-        let (position, mut data) =
-            framed.map_or((Some(FIRST_MESSAGE), value), |it| (it.position, it.data));
-        let Some(message) = found.schema.message(position, &mut data) else {
+        let Some((message, data)) = message_of(&found, framed, value) else {
             return Ok(Err(Flaw::Value(format!("{} lacks the message of the value", found.name))));
         };
         // Binary data also decodes with a wrong schema, so a guess keeps the bytes.
         let is_guess = framed.is_none() && found.schema.format() != Format::Json;
         let head = Head { bytes: is_guess.then_some(value), schema_id: found.number, ..head };
-        self.add_message(head, &found, message, data)
+        let added = self.add_message(head, &found, message, data);
+        self.last = Some((framed.map(|framed| framed.id), found));
+        added
     }
 
     fn add_message(
@@ -336,6 +376,14 @@ impl<'a> Converter<'a> {
             );
             self.on_doubt(record, &why)?;
         }
+        let intervals = self.intervals.entry(found.id);
+        let intervals = intervals.or_insert_with(|| envelope::intervals(&found.schema));
+        if let Some(interval) = envelope::doubtful_interval(fields, intervals, &self.event) {
+            let why = format!(
+                "{interval} may have months, for which Debezium sends an average length. Set the connector's interval.handling.mode=string"
+            );
+            self.on_doubt(record, &why)?;
+        }
         if self.shaped.get(&record.partition.partition) != Some(&found.id)
             && let Some(columns) = envelope::source_columns(&found.schema, fields)
         {
@@ -378,7 +426,10 @@ impl<'a> Converter<'a> {
         let mut head = Head { type_name: columns.name.as_deref(), ..head };
         if self.wish.settings.envelope == Envelope::None {
             head.begin(self.own, &mut self.cells);
-            schema.read_cells(columns, data, &mut self.cells).map_err(unfit)?;
+            let ahead = self.ahead.as_mut().filter(|(decoded_with, _)| decoded_with == id);
+            if !ahead.is_some_and(|(_, ahead)| ahead.take(head.record, &mut self.cells)) {
+                schema.read_cells(columns, data, &mut self.cells).map_err(unfit)?;
+            }
             return plan.check_size(&self.cells).map(|()| head.effect).map_err(unfit);
         }
         envelope::read(schema, columns, data, &mut self.event).map_err(unfit)?;
@@ -410,6 +461,8 @@ impl<'a> Converter<'a> {
 
     /// Gives the table the columns of a message. The inner error says why they do not fit.
     fn plan(&mut self, found: &Found, message: usize) -> Result<Result<(Columns, Plan), String>> {
+        // The decoded values may belong to columns that change now.
+        self.ahead = None;
         let columns = found.schema.mixed_columns(message, |fields| self.schema.early_paths(fields));
         let grown = columns.and_then(|columns| {
             let fields = match self.wish.settings.envelope {
@@ -430,6 +483,7 @@ impl<'a> Converter<'a> {
             self.finish_file()?;
         } else if self.plans.len() >= SCHEMAS_MAX {
             self.plans.clear();
+            self.intervals.clear();
         }
         Ok(Ok((columns, plan)))
     }
@@ -476,6 +530,17 @@ impl<'a> Head<'a> {
             row.push_bytes(self.type_name.map(str::as_bytes));
         }
     }
+}
+
+/// The number of the value's message in its schema, and the data of that message.
+fn message_of<'a>(
+    found: &Found,
+    framed: Option<Framed<'a>>,
+    value: &'a [u8],
+) -> Option<(usize, &'a [u8])> {
+    let (position, mut data) =
+        framed.map_or((Some(FIRST_MESSAGE), value), |framed| (framed.position, framed.data));
+    Some((found.schema.message(position, &mut data)?, data))
 }
 
 fn place(record: &ConsumedRecord) -> String {

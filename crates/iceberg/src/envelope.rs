@@ -16,6 +16,9 @@ const UNAVAILABLE_BASE64: &[u8] = b"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==";
 /// The only member of an array of UUIDs.
 const UNAVAILABLE_UUID: &[u8] = b"b68a35a7-17ad-35b3-af2a-ae46edb4545a";
 
+/// What Debezium takes for a month: a twelfth of 365.25 days.
+const MONTH_MICROS: u64 = 2_629_800_000_000;
+
 /// The cells of one value.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Part<'a> {
@@ -112,6 +115,25 @@ pub(crate) fn doubtful_array<'a>(fields: &'a [Field], event: &Cells) -> Option<&
     let is_null =
         |field: &&Field| values.take(&field.kind).cells == [Cell::Null] && lacks_placeholder(field);
     row.iter().find(is_null).map(|field| field.name.as_str())
+}
+
+/// The columns whose intervals come as microseconds.
+pub(crate) fn intervals(schema: &Schema) -> Vec<String> {
+    schema.fields_of_type("after", "io.debezium.time.MicroDuration")
+}
+
+/// One of these `intervals` that is long enough to have a month.
+pub(crate) fn doubtful_interval(
+    fields: &[Field],
+    intervals: &[String],
+    event: &Cells,
+) -> Option<String> {
+    let is_long = |cell: &Cell| matches!(cell, Cell::Integer(micros) if micros.unsigned_abs() >= MONTH_MICROS);
+    intervals.iter().find_map(|name| {
+        let event = Part { cells: &event.cells, bytes: &event.bytes };
+        let row = event.field(fields, "after")?.1.inside()?;
+        row.field(row_fields(fields)?, name)?.1.cells.iter().any(is_long).then(|| name.clone())
+    })
 }
 
 impl Part<'_> {

@@ -8,6 +8,7 @@ use crate::deletes::DeleteFiles;
 use crate::files::Row;
 use crate::files::positions::RowsByFile;
 use crate::index::{Hit, Index};
+use crate::late::Forgotten;
 use crate::manifests::DataFile;
 use crate::unread::Unread;
 use crate::warehouse::Table;
@@ -33,11 +34,17 @@ struct Newest {
     timestamp: Option<i64>,
     /// Whether the table has a newer row of the key, from another partition.
     is_outdated: bool,
+    /// Whether the table has read such a record, and has no row of the key anymore.
+    is_deleted: bool,
 }
 
 impl Newest {
     fn of(row: Row<'_>) -> Self {
-        Self { place: row.place.unwrap_or((-1, -1)), timestamp: row.timestamp, is_outdated: false }
+        Self::at(row.place.unwrap_or((-1, -1)), row.timestamp)
+    }
+
+    fn at(place: (i32, i64), timestamp: Option<i64>) -> Self {
+        Self { place, timestamp, is_outdated: false, is_deleted: false }
     }
 
     /// A key moves to another partition when the topic grows, or when the key gets another schema.
@@ -80,6 +87,15 @@ impl Keys {
         }
     }
 
+    /// An earlier turn has read the record of this row.
+    pub(crate) fn on_earlier(&mut self, row: Row<'_>, others: &[String]) {
+        for name in names(row.key, row.key_json, others) {
+            if let Some(newest) = self.by_name.get(name).map(|at| &mut self.newest[*at]) {
+                newest.is_deleted |= Newest::of(row).follows(*newest);
+            }
+        }
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.bytes >= KEYS_BYTES_MAX
     }
@@ -93,7 +109,8 @@ impl Keys {
         let (names, mut rows) = (self.by_name.iter(), RowsByFile::new());
         let visit = |at: &usize, Hit { path, row, partition, timestamp }: Hit<'_>| {
             // The table has only records before those of this turn.
-            let old = Newest { place: (partition, -1), timestamp, is_outdated: false };
+            let old = Newest::at((partition, -1), timestamp);
+            self.newest[*at].is_deleted = false;
             match self.newest[*at].follows(old) {
                 true => rows.entry(path.to_owned()).or_default().push(row),
                 false => self.newest[*at].is_outdated = true,
@@ -106,7 +123,9 @@ impl Keys {
     /// Whether a new row must go.
     fn drops(&self, row: Row<'_>) -> bool {
         let newest = self.find(row).map(|at| self.newest[at]);
-        newest.is_some_and(|newest| newest.is_outdated || Some(newest.place) != row.place)
+        newest.is_some_and(|newest| {
+            newest.is_outdated || newest.is_deleted || Some(newest.place) != row.place
+        })
     }
 }
 
@@ -114,17 +133,24 @@ impl Table<'_> {
     /// The change that adds the newest rows of the `new` files, and deletes those that they replace. The `index` has
     /// all files of the table.
     ///
-    /// A tombstone stays as a row while an older value of its key may be `unread` in another partition.
+    /// A tombstone stays as a row while an older value of its key may be `unread` in another partition. Then it is
+    /// `forgotten`.
     pub(crate) async fn replace(
         &self,
         index: &mut Index,
         mut keys: Keys,
         new: Vec<DataFile>,
-        unread: &Unread,
+        (unread, forgotten): (&Unread, &mut Forgotten),
         known: DeleteFiles,
     ) -> Result<Change> {
         let is_tombstone = |row: Row<'_>| row.is_tombstone && row.key.is_some();
-        let is_spent = |row: Row<'_>| is_tombstone(row) && !unread.may_have(row);
+        let mut is_spent = |row: Row<'_>| {
+            let is_spent = is_tombstone(row) && !unread.may_have(row);
+            if is_spent {
+                forgotten.add(row);
+            }
+            is_spent
+        };
         let (mut rows, mut change) = (keys.replaced(self, index)?, Change::default());
         for (path, listed) in &mut index.files {
             if listed.tombstones.iter().any(|partition| unread.knows_all_but(*partition)) {

@@ -6,18 +6,21 @@
 //!
 //! <https://iceberg.apache.org/spec/>
 
+mod ahead;
 mod alterations;
 mod append;
 mod catalog;
 mod commit;
 mod compaction;
 mod convert;
+mod cores;
 mod deletes;
 mod envelope;
 mod erase;
 mod files;
 mod grace;
 mod index;
+mod late;
 mod latest;
 mod lookup;
 mod manifests;

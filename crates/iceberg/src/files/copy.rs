@@ -59,8 +59,16 @@ impl Stored {
     }
 
     /// The number of its row groups.
-    pub(crate) fn groups(&self) -> usize {
+    fn groups(&self) -> usize {
         self.0.num_row_groups()
+    }
+
+    /// The number of the first row of each row group.
+    pub(crate) fn first_rows(&self) -> impl Iterator<Item = u32> {
+        let counts = self.0.metadata().row_groups().iter().map(|group| group.num_rows() as u32);
+        counts.scan(0, |next: &mut u32, count| {
+            Some(std::mem::replace(next, next.wrapping_add(count)))
+        })
     }
 
     /// Like [`Self::rows`], for one row group.

@@ -11,17 +11,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kalda_schemas::columns::Cells;
 use parquet::basic::{Compression, Type as Physical, ZstdLevel};
+use parquet::column::writer::get_column_writer;
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
-use parquet::file::writer::SerializedFileWriter;
-use parquet::schema::types::{SchemaDescriptor, TypePtr};
+use parquet::file::writer::{SerializedFileWriter, SerializedPageWriter, TrackedWrite};
+use parquet::schema::types::{ColumnDescPtr, SchemaDescriptor, TypePtr};
 
 pub use copy::Row;
 pub(crate) use copy::Stored;
 pub(crate) use plan::Plan;
 
-use crate::Result;
 use crate::schema::Schema;
+use crate::{Result, cores};
 use leaf::Leaf;
 
 /// A file is in memory until it is stored, and a merge reads it as a whole.
@@ -92,14 +93,25 @@ impl NewFile {
     }
 
     fn flush(&mut self) -> Result<()> {
-        if std::mem::take(&mut self.buffered) == 0 {
+        let bytes = std::mem::take(&mut self.buffered);
+        if bytes == 0 {
             return Ok(());
         }
+        let properties = self.writer.properties();
+        let encode = |(leaf, column): (&mut Leaf, &ColumnDescPtr)| -> Result<_> {
+            let mut chunk = TrackedWrite::new(Vec::new());
+            let pages = Box::new(SerializedPageWriter::new(&mut chunk));
+            let mut writer = get_column_writer(Arc::clone(column), Arc::clone(properties), pages);
+            leaf.write(&mut writer)?;
+            let closed = writer.close()?;
+            Ok((Bytes::from(chunk.into_inner()?), closed))
+        };
+        let columns = self.leaves.iter_mut().zip(self.writer.schema_descr().columns());
+        let chunks = cores::spread(cores::threads_for(bytes), columns, encode);
         let mut group = self.writer.next_row_group()?;
-        for leaf in &mut self.leaves {
-            let mut column = group.next_column()?.expect("each leaf has a column");
-            leaf.write(column.untyped())?;
-            column.close()?;
+        for chunk in chunks {
+            let (chunk, closed) = chunk?;
+            group.append_column(&chunk, closed)?;
         }
         group.close()?;
         Ok(())

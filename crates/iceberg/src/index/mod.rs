@@ -20,12 +20,14 @@ use crate::latest::names;
 use crate::manifests::{DataFile, Manifest};
 use crate::together::{REQUESTS_MAX, join_all};
 use crate::warehouse::Table;
-use crate::{Error, Result, damaged};
+use crate::{Error, Result, cores, damaged};
 use entry::{Entry, Hash, Place};
 use runs::Runs;
 
 /// The size of the data files that are fetched together.
 const LOADING_BYTES_MAX: u64 = 2 * FILE_BYTES_MAX as u64;
+/// The row groups whose keys are in memory together.
+const GROUPS_MAX: usize = 4;
 
 #[derive(Default)]
 pub(crate) struct Index {
@@ -139,28 +141,37 @@ impl Index {
 
     async fn add(&mut self, table: &Table<'_>, loaded: &Loaded, scratch: &Scratch) -> Result<()> {
         let (schema, path) = (table.version.metadata.schema()?, &loaded.file.file_path);
-        let (mut place, mut tombstones) =
-            (Place { file: self.next_number, row: 0 }, BTreeSet::new());
+        let (own, mut tombstones) = (self.next_number, BTreeSet::new());
         self.next_number += 1;
-        let own = place.file;
-        // Another program's file can have more rows than fit into memory.
-        for group in 0..loaded.stored.groups() {
+        let secret = &self.secret;
+        let read = |&(group, first_row): &(usize, u32)| {
+            let (mut entries, mut tombstones) = (Vec::new(), BTreeSet::new());
+            let mut place = Place { file: own, row: first_row };
             let visit = |row: Row<'_>| {
                 if row.key.is_some() && !loaded.gone.contains(place.row as usize) {
                     let mut last = None;
                     for name in names(row.key, row.key_json, &[]) {
                         if last.replace(name) != Some(name) {
-                            let hash = Hash::of(name, &self.secret);
-                            let entry = Entry::new(hash, place, row.partition(), row.timestamp);
-                            self.runs.pending.push(entry);
+                            let hash = Hash::of(name, secret);
+                            entries.push(Entry::new(hash, place, row.partition(), row.timestamp));
                         }
                     }
                     tombstones.extend(row.is_tombstone.then(|| row.partition()));
                 }
                 place.row += 1;
             };
-            loaded.stored.rows_of_group(group, &schema, visit).map_err(damaged(path))?;
-            self.runs.spill(scratch).await.map_err(|error| failure(&error))?;
+            loaded.stored.rows_of_group(group, &schema, visit).map(|()| (entries, tombstones))
+        };
+        let groups = Vec::from_iter(loaded.stored.first_rows().enumerate());
+        let threads = cores::threads_for(loaded.file.file_size_in_bytes as usize);
+        // Another program's file can have more rows than fit into memory.
+        for some in groups.chunks(GROUPS_MAX) {
+            for found in cores::spread(threads.min(some.len()), some.iter(), read) {
+                let (entries, partitions) = found.map_err(damaged(path))?;
+                self.runs.pending.extend(entries);
+                tombstones.extend(partitions);
+                self.runs.spill(scratch).await.map_err(|error| failure(&error))?;
+            }
         }
         let listed = self.files.get_mut(path).expect("it was loaded from the list");
         (listed.number, listed.tombstones) = (Some(own), tombstones);

@@ -42,6 +42,12 @@ impl Scene {
         let before = self.bucket.objects();
         self.send(record.partition(0)).await;
         self.turn().await.unwrap();
+        let rows = self.rows_since(&before).into_iter();
+        rows.max_by_key(|it| it.get("_kafka_offset").map(|it| it.parse::<i64>().unwrap())).unwrap()
+    }
+
+    /// The rows of the files that the store has not had `before`.
+    fn rows_since(&self, before: &BTreeMap<String, bytes::Bytes>) -> Vec<Values> {
         let new = self
             .bucket
             .objects()
@@ -56,7 +62,7 @@ impl Scene {
                 flatten("", &Field::Group(row.unwrap()), &mut values);
                 values
             });
-        rows.max_by_key(|it| it.get("_kafka_offset").map(|it| it.parse::<i64>().unwrap())).unwrap()
+        rows.collect()
     }
 
     async fn shown(&self, format: Format, schema: &str, value: Value) -> String {
@@ -315,4 +321,45 @@ async fn a_row_keeps_its_bytes_if_a_double_lacks_digits() {
             "{row:?}"
         );
     }
+}
+
+#[tokio::test]
+async fn values_that_are_decoded_on_several_cores_stay_with_their_records() {
+    let (scene, count) = (Scene::with_schemas().await, 4000);
+    let mut prefixes = Vec::new();
+    for name in ["n", "m"] {
+        let properties = json!({name: {"type": "number"}, "text": {"type": "string"}});
+        let schema = json!({"type": "object", "properties": properties}).to_string();
+        prefixes
+            .push((name, scene.encode("t-value", Json, &schema, &json!({})).await[..5].to_vec()));
+    }
+    // The name of the number, its digits, and a text. A text as the number does not decode.
+    let value = |offset: usize| {
+        let number = match (offset % 97, offset % 89) {
+            (0, _) => r#""bad""#.to_owned(),
+            (_, 0) => format!("{offset}.00000000000000000001"),
+            _ => offset.to_string(),
+        };
+        (&prefixes[usize::from(offset % 7 == 3 && offset > 1500)], number, format!("{offset:>300}"))
+    };
+    let producer = scene.broker.client().build().unwrap().producer().unwrap();
+    for ((name, prefix), number, text) in (0..count).map(value) {
+        let json = format!(r#"{{"{name}":{number},"text":"{text}"}}"#);
+        let record = Record::to("t").partition(0).value([prefix, json.as_bytes()].concat());
+        drop(producer.send(record).await.unwrap());
+    }
+    producer.flush().await.unwrap();
+    scene.turn().await.unwrap();
+    let rows = scene.rows_since(&BTreeMap::new());
+    let mut offsets = std::collections::BTreeSet::new();
+    for row in rows {
+        let offset: usize = row["_kafka_offset"].parse().unwrap();
+        let ((name, _), number, text) = value(offset);
+        let expected = number.parse::<f64>().ok();
+        assert_eq!(row.get(*name).map(|found| found.parse().unwrap()), expected, "{offset}");
+        assert_eq!(row.get("text"), expected.and(Some(&text)));
+        assert_eq!(row.contains_key("_kafka_value"), number != offset.to_string(), "{offset}");
+        offsets.insert(offset);
+    }
+    assert_eq!(offsets.len(), count);
 }

@@ -135,6 +135,30 @@ async fn a_tombstone_also_deletes_an_older_value_that_is_read_later() {
 }
 
 #[tokio::test]
+async fn a_forgotten_tombstone_also_deletes_an_older_value_that_is_written_later() {
+    let scene = scene().await;
+    let record = |partition, key| Record::to("t").partition(partition).key(key);
+    for key in ["old", "new"] {
+        scene.send(record(0, key).timestamp(5)).await;
+    }
+    scene.turn().await.unwrap();
+    assert_eq!(scene.keys().await, "");
+    for (key, timestamp) in [("old", 4), ("other", 4), ("new", 6)] {
+        scene.send(record(1, key).value("v").timestamp(timestamp)).await;
+    }
+    scene.turn().await.unwrap();
+    assert_eq!(offsets(&scene).await, [1, 2]);
+    // Within its partition, the offset decides.
+    scene.send(record(0, "old").value("v").timestamp(1)).await;
+    scene.turn().await.unwrap();
+    assert_eq!(offsets(&scene).await, [1, 2, 2]);
+    // The key has a row again, so its tombstone no longer counts.
+    scene.send(record(1, "old").value("v").timestamp(2)).await;
+    scene.turn().await.unwrap();
+    assert_eq!(offsets(&scene).await, [1, 2, 3]);
+}
+
+#[tokio::test]
 async fn a_value_that_does_not_decode_replaces_no_row() {
     let scene = scene().await;
     scene.write(0, "k").await;

@@ -60,6 +60,7 @@ async fn only_an_alteration_that_changes_existing_rows_pauses_the_table() {
         ("a:int64! e:string c:int32", Some("may have renamed the column d to e")),
         ("a:int64! e:string c:int32 f:int32=", Some("has added the column f with a default")),
         ("a:int64! e:string c:int32 f:int32=", None),
+        ("a:int64! e:int32 c:int32 f:int32=", Some("converted the column e from string to int")),
     ] {
         scene.send(insertion(columns)).await;
         match why {
@@ -112,6 +113,17 @@ async fn a_null_array_pauses_the_table_if_the_update_lacks_the_old_row() {
         scene.send(event(&row, payload)).await;
     }
     expect_pause(&mut scene, "offset 3 of partition 0: v is null, or too large").await;
+}
+
+#[tokio::test]
+async fn an_interval_that_may_have_months_pauses_the_table() {
+    let (mut scene, mut row) = (of_debezium().await, row("a:int64 wait:int64"));
+    row["fields"][1]["name"] = "io.debezium.time.MicroDuration".into();
+    for days in [None, Some(30), Some(-31)] {
+        let micros = days.map(|days: i64| days * 86_400_000_000);
+        scene.send(event(&row, json!({"op": "c", "after": {"a": i64::MAX, "wait": micros}}))).await;
+    }
+    expect_pause(&mut scene, "offset 2 of partition 0: wait may have months").await;
 }
 
 #[tokio::test]

@@ -114,18 +114,33 @@ impl Avro {
 
     /// See [`Schema::filled_fields`](crate::Schema::filled_fields).
     pub(crate) fn filled_fields(&self, outer: &str) -> Vec<&str> {
-        let fields = |index: usize| match &self.types[index].kind {
-            Kind::Record(fields) => &fields[..],
-            _ => &[],
-        };
         let is_filled = |field: &&super::Field| {
             !matches!(self.types[field.index].kind, Kind::Union(_))
                 || field.default.as_ref().is_some_and(|default| !default.is_null())
                 || field.notes.properties.get(HAS_DEFAULT).is_some()
         };
-        let outer = fields(self.root).iter().filter(|field| field.name == outer);
-        let inner = outer.flat_map(|field| self.alternatives(field.index)).flat_map(fields);
-        inner.filter(is_filled).map(|field| field.name.as_str()).collect()
+        self.fields_in(outer).filter(is_filled).map(|field| field.name.as_str()).collect()
+    }
+
+    /// See [`Schema::fields_of_type`](crate::Schema::fields_of_type).
+    pub(crate) fn fields_of_type(&self, outer: &str, name: &str) -> Vec<String> {
+        let is_named = |index: usize| {
+            let own = self.types[index].notes.properties.get("connect.name");
+            own.and_then(|own| own.as_str()) == Some(name)
+        };
+        let has_it =
+            |field: &&super::Field| self.alternatives(field.index).into_iter().any(is_named);
+        self.fields_in(outer).filter(has_it).map(|field| field.name.clone()).collect()
+    }
+
+    /// The fields of the records in the field `outer`.
+    fn fields_in(&self, outer: &str) -> impl Iterator<Item = &super::Field> {
+        let fields = |index: usize| match &self.types[index].kind {
+            Kind::Record(fields) => &fields[..],
+            _ => &[],
+        };
+        let outer = fields(self.root).iter().filter(move |field| field.name == outer);
+        outer.flat_map(|field| self.alternatives(field.index)).flat_map(fields)
     }
 
     fn root_branch(&self, message: usize) -> Option<usize> {
