@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::hosting::open_stray;
 use super::metadata_publisher::{OpenedLog, host, report_directory};
 use crate::node::checkpoints;
+use crate::node::in_order::in_order;
 use crate::node::opened::OpenedDirectory;
 use crate::replicas::kept::Kept;
 use crate::requests::broker::Broker;
@@ -25,14 +26,37 @@ use crate::requests::broker::Broker;
 /// The metadata of all other partitions waits that long for a slow disk. A log that is still being flushed is not kept.
 const FLUSH_WAIT: Duration = Duration::from_secs(5);
 
-/// Ends the service of the logs that will be kept, and waits until they can be closed.
-pub(super) async fn await_flushes(broker: &Broker, image: &Image, changes: &Changes) {
+/// Each log takes several syncs, so this many threads keep the logs of a large topic.
+const THREADS_MAX: usize = 16;
+
+/// Partitions, by topic id and index.
+pub(super) type KeptLogs = BTreeSet<(TopicId, i32)>;
+
+/// Keeps the logs of the topics that the `changes` delete. The caller deletes those that it does not return.
+pub(super) async fn keep_all(broker: &Arc<Broker>, image: &Image, changes: &Changes) -> KeptLogs {
     let is_kept = |(id, change): &(&TopicId, &TopicChange)| {
         matches!(change, TopicChange::Removed(_)) && image.is_kept(**id)
     };
-    let kept = changes.topics.iter().filter(is_kept);
-    let kept = Vec::from_iter(kept.flat_map(|(id, _)| broker.replicas.partitions.of_topic(*id)));
-    let (mut flushing, deadline) = (kept, Instant::now() + FLUSH_WAIT);
+    let topics = changes.topics.iter().filter(is_kept);
+    let all = Vec::from_iter(topics.flat_map(|(id, _)| broker.replicas.partitions.of_topic(*id)));
+    await_flushes(broker, all.clone()).await;
+    let kept = in_order(all.chunks(all.len().div_ceil(THREADS_MAX).max(1)), |some| {
+        let (broker, image, mut some) = (Arc::clone(broker), image.clone(), some.to_vec());
+        async move {
+            let owner = Arc::clone(&broker);
+            let work = move || {
+                some.retain(|partition| keep(&owner, &image, partition));
+                some
+            };
+            broker.node.on_disk("kalda-publish", work).await
+        }
+    });
+    kept.await.iter().flatten().map(|partition| (partition.topic_id, partition.index)).collect()
+}
+
+/// Ends the service of the logs, and waits until they can be closed.
+async fn await_flushes(broker: &Broker, mut flushing: Vec<Arc<HostedPartition>>) {
+    let deadline = Instant::now() + FLUSH_WAIT;
     while !flushing.is_empty() && Instant::now() < deadline {
         let retire = move || {
             flushing
@@ -48,8 +72,8 @@ pub(super) async fn await_flushes(broker: &Broker, image: &Image, changes: &Chan
     }
 }
 
-/// Returns whether the log is kept. Otherwise the caller deletes it.
-pub(super) fn keep(broker: &Broker, image: &Image, partition: &Arc<HostedPartition>) -> bool {
+/// Returns whether the log is kept.
+fn keep(broker: &Broker, image: &Image, partition: &Arc<HostedPartition>) -> bool {
     let directory = partition.directory();
     // A log of an earlier deletion can still wait for its removal.
     if directory.storage.is_offline()

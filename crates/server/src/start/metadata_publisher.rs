@@ -35,6 +35,7 @@ use crate::replicas::tier::{Beginning, continues_in_store, recovery_of};
 use crate::replicas::{handovers, log_ends, losses};
 use crate::requests::broker::Broker;
 use crate::start;
+use crate::start::deleted::KeptLogs;
 
 /// MIGRATING and UNASSIGNED: the controller does not know the directory.
 const RESERVED_DIRECTORIES: [DirectoryId; 2] = [DirectoryId::ZERO, DirectoryId::ONE];
@@ -146,10 +147,11 @@ async fn host_all(
 /// Applies `changes`, which lead to `image`, to this broker, and then publishes the image.
 async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offset) {
     let before = broker.node.image();
-    start::deleted::await_flushes(broker, image, changes).await;
+    let kept = start::deleted::keep_all(broker, image, changes).await;
     if !changes.topics.is_empty() || !changes.configs.is_empty() || changes.brokers_changed {
         let (owner, image, changes) = (Arc::clone(broker), image.clone(), changes.clone());
-        broker.node.on_disk("kalda-publish", move || apply_to_logs(&owner, &image, &changes)).await;
+        let work = move || apply_to_logs(&owner, &image, &changes, &kept);
+        broker.node.on_disk("kalda-publish", work).await;
     }
     let dynamic = broker.node.dynamic();
     broker.publish(image.clone(), end);
@@ -197,12 +199,12 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
 }
 
 /// Creates, deletes and reconfigures logs, and gives them their roles. All of that can wait for a disk.
-fn apply_to_logs(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
+fn apply_to_logs(broker: &Arc<Broker>, image: &Image, changes: &Changes, kept: &KeptLogs) {
     // A topic can be deleted and created again in the same changes. The old directories must be
     // renamed first.
     for change in changes.topics.values() {
         if let TopicChange::Removed(topic) = change {
-            delete_topic(broker, image, topic);
+            delete_topic(broker, image, topic, kept);
         }
     }
     let mut new_logs = NewLogs::default();
@@ -536,12 +538,12 @@ pub(crate) fn host(
 }
 
 /// Removes a topic's partitions from service.
-fn delete_topic(broker: &Arc<Broker>, image: &Image, topic: &TopicImage) {
+fn delete_topic(broker: &Arc<Broker>, image: &Image, topic: &TopicImage, kept: &KeptLogs) {
     let is_kept = image.is_kept(topic.id);
     for partition in broker.replicas.partitions.of_topic(topic.id) {
         if !is_kept {
             broker.replicas.tier.iter().for_each(|tier| tier.on_topic_deleted(&partition));
-        } else if start::deleted::keep(broker, image, &partition) {
+        } else if kept.contains(&(topic.id, partition.index)) {
             broker.replicas.fetchers.on_partitions_changed(&[partition]);
             continue;
         }
