@@ -89,7 +89,7 @@ impl Late {
 }
 
 impl Converter<'_> {
-    /// Marks the late values that a record of another partition has outdated.
+    /// Marks the late values that a tombstone of another partition has deleted.
     pub(crate) async fn check_late(
         &mut self,
         client: &Client,

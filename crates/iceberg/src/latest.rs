@@ -1,6 +1,7 @@
 //! Keeps one row for each key. A commit deletes the rows that its records replace, and finds them in the [`Index`].
 
 use std::collections::{BTreeSet, HashMap};
+use std::ops::RangeInclusive;
 
 use crate::Result;
 use crate::commit::Change;
@@ -25,6 +26,10 @@ const ENTRY_BYTES: usize = 128;
 pub(crate) struct Keys {
     by_name: HashMap<Box<[u8]>, usize>,
     newest: Vec<Newest>,
+    /// For keys with records in several partitions of this turn: the index in `newest`, and each partition.
+    scattered: BTreeSet<(usize, i32)>,
+    /// The same pair for each other partition whose last record of the key is a newer tombstone, unless the key has a row.
+    deleted: BTreeSet<(usize, i32)>,
     bytes: usize,
 }
 
@@ -34,8 +39,6 @@ struct Newest {
     timestamp: Option<i64>,
     /// Whether the table has a newer row of the key, from another partition.
     is_outdated: bool,
-    /// Whether the table has read such a record, and has no row of the key anymore.
-    is_deleted: bool,
 }
 
 impl Newest {
@@ -44,7 +47,7 @@ impl Newest {
     }
 
     fn at(place: (i32, i64), timestamp: Option<i64>) -> Self {
-        Self { place, timestamp, is_outdated: false, is_deleted: false }
+        Self { place, timestamp, is_outdated: false }
     }
 
     /// A key moves to another partition when the topic grows, or when the key gets another schema.
@@ -74,6 +77,9 @@ impl Keys {
         }
         let known = names(row.key, row.key_json, others).find_map(|name| self.by_name.get(name));
         let (new, at) = (Newest::of(row), known.copied().unwrap_or(self.newest.len()));
+        if let Some(known) = self.newest.get(at).filter(|known| known.place.0 != new.place.0) {
+            self.scattered.extend([(at, known.place.0), (at, new.place.0)]);
+        }
         match self.newest.get_mut(at) {
             Some(known) if new.follows(*known) => *known = new,
             Some(_) => {}
@@ -87,12 +93,16 @@ impl Keys {
         }
     }
 
-    /// An earlier turn has read the record of this row.
+    /// An earlier turn has read the record of this row. The records of a partition come in their order.
     pub(crate) fn on_earlier(&mut self, row: Row<'_>, others: &[String]) {
-        for name in names(row.key, row.key_json, others) {
-            if let Some(newest) = self.by_name.get(name).map(|at| &mut self.newest[*at]) {
-                newest.is_deleted |= Newest::of(row).follows(*newest);
-            }
+        let known = names(row.key, row.key_json, others).filter_map(|name| self.by_name.get(name));
+        for at in known {
+            let pair = (*at, row.partition());
+            let deletes = row.is_tombstone && Newest::of(row).follows(self.newest[*at]);
+            match deletes && !self.scattered.contains(&pair) {
+                true => self.deleted.insert(pair),
+                false => self.deleted.remove(&pair),
+            };
         }
     }
 
@@ -110,7 +120,7 @@ impl Keys {
         let visit = |at: &usize, Hit { path, row, partition, timestamp }: Hit<'_>| {
             // The table has only records before those of this turn.
             let old = Newest::at((partition, -1), timestamp);
-            self.newest[*at].is_deleted = false;
+            self.deleted.extract_if(pairs_of(*at), |_| true).for_each(drop);
             match self.newest[*at].follows(old) {
                 true => rows.entry(path.to_owned()).or_default().push(row),
                 false => self.newest[*at].is_outdated = true,
@@ -122,11 +132,16 @@ impl Keys {
 
     /// Whether a new row must go.
     fn drops(&self, row: Row<'_>) -> bool {
-        let newest = self.find(row).map(|at| self.newest[at]);
-        newest.is_some_and(|newest| {
-            newest.is_outdated || newest.is_deleted || Some(newest.place) != row.place
+        self.find(row).is_some_and(|at| {
+            let (newest, mut tombstones) = (self.newest[at], self.deleted.range(pairs_of(at)));
+            newest.is_outdated || Some(newest.place) != row.place || tombstones.next().is_some()
         })
     }
+}
+
+/// All pairs of a key and a partition.
+fn pairs_of(at: usize) -> RangeInclusive<(usize, i32)> {
+    (at, i32::MIN)..=(at, i32::MAX)
 }
 
 impl Table<'_> {

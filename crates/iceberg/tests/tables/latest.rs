@@ -159,6 +159,21 @@ async fn a_forgotten_tombstone_also_deletes_an_older_value_that_is_written_later
 }
 
 #[tokio::test]
+async fn only_the_last_record_of_a_partition_can_delete_a_late_value() {
+    let scene = scene().await;
+    let record = |partition, key, ms| Record::to("t").partition(partition).key(key).timestamp(ms);
+    let first = [record(0, "a", 100), record(0, "b", 100).value("v"), record(0, "b", 50)];
+    let second = [record(0, "a", 20), record(1, "a", 50), record(1, "b", 70)];
+    for records in [first, second.map(|record| record.value("v"))] {
+        for record in records {
+            scene.send(record).await;
+        }
+        scene.turn().await.unwrap();
+    }
+    assert_eq!(offsets(&scene).await, [0, 1]);
+}
+
+#[tokio::test]
 async fn a_value_that_does_not_decode_replaces_no_row() {
     let scene = scene().await;
     scene.write(0, "k").await;
