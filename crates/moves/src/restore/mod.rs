@@ -421,7 +421,6 @@ fn plan_topics(
         for (setting, restored) in [("retention.bytes", largest), ("retention.ms", age_ms)] {
             if let Some(limit) = planned.limit(setting).filter(|limit| restored > *limit)
                 && !options.keeps_retention
-                && !options.settings.contains_key(setting)
             {
                 return refuse(format!(
                     "nothing was restored, because {setting}={limit} can delete restored records of {name} at once. Add --config {setting}=-1 to keep them, or --keep-retention to let them expire"

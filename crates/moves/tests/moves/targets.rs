@@ -94,8 +94,11 @@ async fn a_fresh_backup_is_refused_if_a_topic_has_just_passed_its_retention() {
         source.save(&bucket).await.unwrap();
         let error = target.restore(&bucket, &DRY()).await.unwrap_err().to_string();
         assert!(error.contains(&format!("{setting}={limit} can delete")), "{error}");
-        let settings = [(setting.to_owned(), "-1".to_owned())].into();
-        target.restore(&bucket, &RestoreOptions { settings, ..DRY() }).await.unwrap();
+        for (own, is_enough) in [("60", false), ("-1", true)] {
+            let settings = [(setting.to_owned(), own.to_owned())].into();
+            let restored = target.restore(&bucket, &RestoreOptions { settings, ..DRY() }).await;
+            assert_eq!(restored.is_ok(), is_enough, "{setting}={own}");
+        }
     }
 }
 
