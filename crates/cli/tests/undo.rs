@@ -321,3 +321,39 @@ async fn an_undeletion_shows_no_aborted_record_no_other_source_and_no_cut_log() 
     shell.refuses("topic undelete cut", "no broker has all its records");
     shell.refuses("topic undelete cut --partial --as __cluster_metadata", "prohibited");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_offsets_of_a_group_with_many_partitions_can_be_brought_back() {
+    let shell = Shell::start(&[]).await;
+    let topic = "t".repeat(240);
+    shell.ok(&format!("topic create {topic} -p 9"));
+    std::fs::write(
+        shell.home.path().join("lines"),
+        String::from_iter((0..99).map(|n| format!("{n}:v\n"))),
+    )
+    .unwrap();
+    shell.ok(&format!("produce {topic} -K: -l lines"));
+    // The last partition has no offset.
+    shell.ok(&format!("group seek g --new -t {topic}:0,1,2,3,4,5,6,7 --to 1"));
+    let admin = shell.broker.client().build().unwrap().admin();
+    let history = || -> Vec<Value> { serde_json::from_str(&shell.ok("changes --json")).unwrap() };
+    let servers = shell.broker.bootstrap_servers();
+    for mistake in [
+        format!("group seek g -t {topic} --to end"),
+        format!(
+            "consumer-groups --bootstrap-server {servers} --delete-offsets --group g --topic {topic}"
+        ),
+        "group delete g".to_owned(),
+    ] {
+        let earlier = history().len();
+        shell.ok(&mistake);
+        let entries = history().split_off(earlier);
+        assert!(entries.len() > 1, "{mistake}");
+        for undo in entries.iter().flat_map(|entry| entry["undo"].as_array().unwrap()) {
+            shell.ok(undo.as_str().unwrap().strip_prefix("kalda ").unwrap());
+        }
+        let offsets = admin.list_group_offsets("g").await.unwrap();
+        let offsets = Vec::from_iter(offsets.values().take(8).map(|committed| committed.offset));
+        assert_eq!(offsets, [1; 8], "{mistake}");
+    }
+}

@@ -1,18 +1,29 @@
 //! The entries for offsets that a tool moves or deletes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use kalda_coordinator::FetchOffsets;
-use kalda_extensions::state::change::{Change, Kind, command};
+use kalda_extensions::state::change::{Change, Command, ENTRIES_MAX, Kind, command};
 use kalda_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
 use kalda_protocol::messages::offset_fetch::OffsetFetchRequestGroup;
 
 use super::note;
+use crate::node::in_order::in_order;
 use crate::requests::dispatch::RequestContext;
 use crate::requests::handlers::group_caller::caller;
 
 /// The beginnings of the client ids of Kafka's tools and admin client, and of the console.
 const TOOLS: [&str; 2] = ["adminclient-", "kalda-console"];
+
+/// What the partitions of one entry may take, as text and as commands. An entry has room for a little more.
+const PLACES_BYTES_MAX: usize = 1700;
+
+/// What has happened to one partition, and the command that reverses it.
+struct Place {
+    text: String,
+    undo: Option<Command>,
+}
 
 /// Offsets by topic and partition.
 pub(crate) type Offsets = BTreeMap<(String, i32), i64>;
@@ -47,7 +58,7 @@ pub(crate) async fn note_move(
     response: &OffsetCommitResponse,
 ) {
     let group = request.group_id.as_str();
-    let (mut moves, mut undo) = (Vec::new(), Vec::new());
+    let mut moves = Vec::new();
     for (topic, results) in request.topics.iter().zip(&response.topics) {
         for (asked, result) in topic.partitions.iter().zip(&results.partitions) {
             let (name, index, new) = (&topic.name, asked.partition_index, asked.committed_offset);
@@ -60,42 +71,70 @@ pub(crate) async fn note_move(
                 Some(None) => "(none)".to_owned(),
                 None => "(unknown)".to_owned(),
             };
-            moves.push(format!("{name}-{index} {shown} -> {new}"));
-            undo.push(before.flatten().filter(|offset| *offset >= 0).map(|offset| {
-                command(
-                    "group seek",
-                    &[group],
-                    [format!("--topic={name}:{index}"), format!("--to={offset}")],
-                )
-            }));
+            let undo = before.flatten().and_then(|offset| seek(group, (name, index), offset, None));
+            moves.push(Place { text: format!("{name}-{index} {shown} -> {new}"), undo });
         }
     }
-    if !moves.is_empty() {
-        let text = format!("moved the group {group}: {}", moves.join(", "));
-        let undo = undo.into_iter().collect::<Option<_>>().unwrap_or_default();
-        note(&cx.broker, &cx.caller, Change::new(Kind::Offsets, &text, undo)).await;
-    }
+    note_places(cx, &format!("moved the group {group}"), moves).await;
 }
 
 /// Notes the deletion of a group that had the offsets `old`.
 pub(crate) async fn note_deleted_group(cx: &RequestContext, group: &str, old: Offsets) {
-    let seek = |((topic, index), offset): (&(String, i32), &i64)| {
-        command(
-            "group seek",
-            &[group],
-            ["--new".to_owned(), format!("--topic={topic}:{index}"), format!("--to={offset}")],
-        )
+    let what = format!("deleted the group {group}");
+    match old.is_empty() {
+        true => note_text(cx, &what).await,
+        false => note_places(cx, &what, lost(group, &old)).await,
+    }
+}
+
+/// Notes that a group has lost the offsets `old`, unless there are none.
+pub(crate) async fn note_deleted_offsets(cx: &RequestContext, group: &str, old: Offsets) {
+    note_places(cx, &format!("deleted offsets of the group {group}"), lost(group, &old)).await;
+}
+
+/// A group without offsets may be gone, so the commands create it.
+fn lost(group: &str, old: &Offsets) -> Vec<Place> {
+    let place = |((topic, index), offset): (&(String, i32), &i64)| Place {
+        text: format!("{topic}-{index} {offset}"),
+        undo: seek(group, (topic, *index), *offset, Some("--new")),
     };
-    let undo = old.iter().filter(|(_, offset)| **offset >= 0).map(seek).collect();
-    let places = Vec::from_iter(
-        old.iter().map(|((topic, index), offset)| format!("{topic}-{index} {offset}")),
-    );
-    let text = format!(
-        "deleted the group {group}{}{}",
-        if old.is_empty() { "" } else { ": " },
-        places.join(", ")
-    );
-    note(&cx.broker, &cx.caller, Change::new(Kind::Offsets, &text, undo)).await;
+    old.iter().map(place).collect()
+}
+
+fn seek(
+    group: &str,
+    (topic, index): (&str, i32),
+    offset: i64,
+    flag: Option<&str>,
+) -> Option<Command> {
+    let options = [format!("--topic={topic}:{index}"), format!("--to={offset}")];
+    let options = flag.map(str::to_owned).into_iter().chain(options);
+    (offset >= 0).then(|| command("group seek", &[group], options))
+}
+
+/// An entry has a bounded size, so many partitions take several. They may fill half of the history.
+async fn note_places(cx: &RequestContext, what: &str, places: Vec<Place>) {
+    let size = |place: &Place| {
+        let words = place.undo.iter().flatten().map(|word| word.len() + 1);
+        words.sum::<usize>().max(place.text.len() + 2)
+    };
+    let per_entry = (PLACES_BYTES_MAX / places.iter().map(size).max().unwrap_or(1)).max(1);
+    let (listed, rest) = places.split_at(places.len().min(per_entry * (ENTRIES_MAX / 2 - 1)));
+    let entry = |some: &[Place]| {
+        let texts = Vec::from_iter(some.iter().map(|place| place.text.as_str()));
+        let undo = some.iter().filter_map(|place| place.undo.clone()).collect();
+        Change::new(Kind::Offsets, &format!("{what}: {}", texts.join(", ")), undo)
+    };
+    let mut changes = Vec::from_iter(listed.chunks(per_entry).map(entry));
+    if !rest.is_empty() {
+        let text = format!("{what}: {} more partitions, which are not listed", rest.len());
+        changes.push(Change::new(Kind::Offsets, &text, Vec::new()));
+    }
+    let noting = in_order(changes, |change| {
+        let (broker, caller) = (Arc::clone(&cx.broker), Arc::clone(&cx.caller));
+        async move { note(&broker, &caller, change).await }
+    });
+    noting.await;
 }
 
 /// Notes a change that no command reverses.

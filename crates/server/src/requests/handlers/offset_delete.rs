@@ -10,6 +10,7 @@ use crate::requests::dispatch::{Handle, RequestContext};
 impl Handle for OffsetDeleteRequest {
     async fn handle(self, cx: &RequestContext) -> OffsetDeleteResponse {
         let group = self.group_id.clone();
+        let old = offsets::committed(cx, &group).await.unwrap_or_default();
         let asked = cx
             .broker
             .coordinators
@@ -18,10 +19,11 @@ impl Handle for OffsetDeleteRequest {
             .await;
         let deleted = asked.iter().flat_map(|response| &response.topics).flat_map(|topic| {
             let done = topic.partitions.iter().filter(|partition| partition.error_code == 0);
-            done.map(|partition| format!("{}-{}", topic.name, partition.partition_index))
+            done.map(|partition| (topic.name.clone(), partition.partition_index))
         });
+        let deleted = deleted.filter_map(|place| old.get(&place).map(|offset| (place, *offset)));
         let deleted = deleted.collect();
-        offsets::note_deletion(cx, &group, deleted).await;
+        offsets::note_deleted_offsets(cx, &group, deleted).await;
         asked.unwrap_or_else(|error| OffsetDeleteResponse {
             error_code: error.code(),
             ..OffsetDeleteResponse::default()
