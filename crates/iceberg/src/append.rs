@@ -373,7 +373,7 @@ impl Writer {
         let forgotten: Forgotten = json_of(table, FORGOTTEN)?;
         let mut converter =
             Converter::new(wish, &self.registry, schema.clone(), bad_rows, shapes.clone())?;
-        converter.late = Late::new(forgotten.clone(), logs.len());
+        converter.late = Late::new(forgotten.clone());
         let mut rows = Rows { positions: before.clone(), ..Rows::default() };
         let reading = Reading::after(&self.client, wish, logs, &mut rows.positions)?;
         let mut owed = state::owed(table, logs, &before);

@@ -46,7 +46,7 @@ pub(crate) enum Own {
 
 /// The rows of one commit.
 pub(crate) struct Converter<'a> {
-    pub(crate) wish: &'a Wish,
+    wish: &'a Wish,
     lookup: Lookup<'a>,
     own: Own,
     /// The schema of the table, with the columns that the records have added.
@@ -284,7 +284,7 @@ impl<'a> Converter<'a> {
         }
         if self.wish.settings.rows == Rows::Latest {
             self.keys.add(head.row(), &head.key_json.others);
-            self.late.on_row(head.row(), &head.key_json.others);
+            self.late.on_row(head.row());
         }
     }
 

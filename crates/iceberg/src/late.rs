@@ -6,16 +6,13 @@
 use std::collections::BTreeMap;
 
 use kalda_client::{Client, OffsetSpec, TopicPartition};
-use kalda_extensions::tables::{ERRORS, Errors};
-use kalda_inspect::Partitioner;
 use serde::{Deserialize, Serialize};
 
+use crate::Result;
 use crate::convert::Converter;
 use crate::files::Row;
 use crate::reading::{Logs, Reading};
 use crate::state::{Position, Positions};
-use crate::unread::OFFSETS_MAX;
-use crate::{Result, pause};
 
 /// The property with the [`Forgotten`].
 pub(crate) const FORGOTTEN: &str = "kalda.forgotten-tombstones";
@@ -30,11 +27,8 @@ pub(crate) struct Late {
     pub(crate) forgotten: Forgotten,
     /// The newest of its timestamps. Nearly all values are newer.
     horizon: Option<i64>,
-    partitions: usize,
     /// For each partition with such a tombstone, the timestamp of the oldest value.
     since: BTreeMap<i32, i64>,
-    /// The place of a value whose key has probably been in another partition.
-    moved: Option<(i32, i64)>,
 }
 
 impl Forgotten {
@@ -47,26 +41,19 @@ impl Forgotten {
 }
 
 impl Late {
-    pub(crate) fn new(forgotten: Forgotten, partitions: usize) -> Self {
+    pub(crate) fn new(forgotten: Forgotten) -> Self {
         let horizon = forgotten.0.values().max().copied();
-        Self { forgotten, horizon, partitions, ..Self::default() }
+        Self { forgotten, horizon, since: BTreeMap::new() }
     }
 
-    /// `others` is the JSON of the key in other versions of its schema.
-    pub(crate) fn on_row(&mut self, row: Row<'_>, others: &[String]) {
+    pub(crate) fn on_row(&mut self, row: Row<'_>) {
         let is_old = |timestamp: &i64| !row.is_tombstone && Some(*timestamp) <= self.horizon;
         let Some(timestamp) = row.timestamp.filter(is_old) else { return };
-        let (own, mut is_late) = (row.partition(), false);
         for (partition, newest) in &self.forgotten.0 {
-            if *partition != own && *newest >= timestamp {
+            if *partition != row.partition() && *newest >= timestamp {
                 let since = self.since.entry(*partition).or_insert(timestamp);
-                (*since, is_late) = (timestamp.min(*since), true);
+                *since = timestamp.min(*since);
             }
-        }
-        let is_home =
-            |hash: &Partitioner| hash.place(row.key, self.partitions) == Some(own as usize);
-        if is_late && !(others.is_empty() && Partitioner::HASHES.iter().any(is_home)) {
-            self.moved = self.moved.or(row.place);
         }
     }
 
@@ -100,14 +87,6 @@ impl Converter<'_> {
             return Ok(());
         }
         let ranges = self.late.ranges(client, logs, before).await?;
-        if ranges.values().map(|range| range.end - range.start).sum::<i64>() > OFFSETS_MAX {
-            return match self.late.moved.filter(|_| self.wish.settings.errors != Errors::Continue) {
-                Some((partition, offset)) => pause(format!(
-                    "offset {offset} of partition {partition} is older than more than {OFFSETS_MAX} records of other partitions, which may have deleted its key. Set {ERRORS}=continue to take it as the current value"
-                )),
-                None => Ok(()),
-            };
-        }
         let mut reading = Reading::new(client, ranges)?;
         while let Some(records) = reading.next().await? {
             for record in &records {

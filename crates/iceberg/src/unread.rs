@@ -18,7 +18,7 @@ use crate::reading::{self, Logs, Reading};
 use crate::state::Positions;
 
 /// The limits of one search.
-pub(crate) const OFFSETS_MAX: i64 = 500_000;
+const OFFSETS_MAX: i64 = 500_000;
 const TIME_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]

@@ -10,7 +10,6 @@ pub mod health;
 pub mod hot_keys;
 pub mod keys;
 pub mod lag;
-mod partitioner;
 pub mod partitions;
 pub mod queue;
 pub mod reader;
@@ -26,5 +25,4 @@ pub mod users;
 pub mod webhook;
 
 pub use kalda_filter::{java, named};
-pub use partitioner::Partitioner;
 pub use search::{LeaderSearch, RecordFilter};
