@@ -72,6 +72,15 @@ def replicas(shop: Release) -> set[int]:
     return {int(broker) for brokers in lists for broker in brokers.split(",")}
 
 
+def problems(shop: Release) -> list[str]:
+    """What `doctor` finds. The volumes are directories of the test's machine, whose disk other files may have filled."""
+    report = json.loads(shop.tool("doctor", "--json").stdout)
+    found = [finding["problem"] for finding in report["findings"]]
+    # pytest shows it after a failure.
+    print(found)
+    return [problem for problem in found if not problem.endswith("most of the rest is not used by topics.")]
+
+
 def replace_volumes(shop: Release, *numbers: int) -> None:
     pods = [f"shop-kalda-controller-{number}" for number in numbers]
     shop.run(f"kubectl delete {' '.join(f'pvc/data-{pod} pod/{pod}' for pod in pods)}")
@@ -89,7 +98,7 @@ def test_installation_and_rolling_upgrade(shop: Release) -> None:
         shop.run(manual("Upgrade", "sh")[0])
     assert not shop.pods() & before
     until(health, lambda: shop.attempt(health).returncode == 0)
-    until("a content doctor", lambda: shop.tool("doctor").returncode == 0)
+    until("a content doctor", lambda: not problems(shop))
 
 
 @pytest.mark.full
