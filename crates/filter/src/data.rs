@@ -108,7 +108,7 @@ impl<'a> Data<'a> {
         };
         // An object or an array of JSON Schema needs no registry. Avro and Protobuf read `{` and `[` as negative.
         if let [b'{' | b'[', ..] = framed.data
-            && let Ok(text) = str::from_utf8(framed.data)
+            && let Some(text) = kalda_json::utf8(framed.data)
             && text.len() <= json_bytes_max
             && kalda_json::is_valid(text)
         {
@@ -182,7 +182,7 @@ impl<'a> Data<'a> {
     /// The text that may be JSON.
     fn json(&self) -> Option<&str> {
         let text = match &self.form {
-            Form::Plain => str::from_utf8(self.bytes).ok()?,
+            Form::Plain => kalda_json::utf8(self.bytes)?,
             Form::Decoded(json) => json,
             Form::Unfit | Form::Lacking(_) => return None,
         };

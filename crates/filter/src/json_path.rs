@@ -51,12 +51,12 @@ impl JsonPath {
     }
 
     /// Whether a value at this path satisfies `test`. `None` if the text is no JSON.
-    pub(crate) fn any(&self, json: &str, test: &dyn Fn(&Json<'_>) -> bool) -> Option<bool> {
+    pub(crate) fn any(&self, json: &str, test: &dyn Fn(Json<'_>) -> bool) -> Option<bool> {
         kalda_json::any_at(json, &self.steps, test).ok()
     }
 
     /// False only if [`Self::any`] is not true. It is much quicker.
-    pub(crate) fn may_pass(&self, json: &[u8], test: &dyn Fn(&Json<'_>) -> bool) -> bool {
+    pub(crate) fn may_pass(&self, json: &[u8], test: &dyn Fn(Json<'_>) -> bool) -> bool {
         self.sieve.as_ref().is_none_or(|sieve| sieve.may_pass(json, test))
     }
 }

@@ -110,7 +110,7 @@ impl Wanted {
 }
 
 impl Comparison {
-    fn applies(self, found: &Json<'_>, wanted: &Wanted) -> bool {
+    fn applies(self, found: Json<'_>, wanted: &Wanted) -> bool {
         let order = match (self, wanted, found) {
             (Self::Exists, ..) => return true,
             (_, Wanted::PartOfText(part) | Wanted::Part(part), Json::String(text)) => {
@@ -121,8 +121,8 @@ impl Comparison {
                 wanted.order_of(found.as_str()).expect("the parser has checked the number")
             }
             (_, Wanted::Number(_), _) => return false,
-            (_, Wanted::Text(wanted), Json::String(found)) => (**found).cmp(wanted),
-            (_, Wanted::Json(wanted), _) if *wanted == Value::from(found.clone()) => {
+            (_, Wanted::Text(wanted), Json::String(found)) => found.cmp(wanted),
+            (_, Wanted::Json(wanted), _) if *wanted == Value::from(found) => {
                 return self == Self::Equals;
             }
             _ => return self == Self::Differs,

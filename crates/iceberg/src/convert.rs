@@ -252,14 +252,16 @@ impl<'a> Converter<'a> {
 
     pub(crate) async fn key_json(&mut self, record: &ConsumedRecord) -> Result<KeyJson> {
         match record.key.as_deref().and_then(|key| self.self_described(key)) {
-            Some(key) => Ok(KeyJson { own: Some(key.payload.to_string()), others: Vec::new() }),
+            Some(key) => {
+                Ok(KeyJson { own: Some(key.payload.root().to_string()), others: Vec::new() })
+            }
             None if self.own == Own::Schema => self.lookup.key(record).await,
             None => Ok(KeyJson::default()),
         }
     }
 
     /// Without an envelope, the topic's subject describes the whole JSON.
-    fn self_described(&self, data: &[u8]) -> Option<SelfDescribed> {
+    fn self_described<'data>(&self, data: &'data [u8]) -> Option<SelfDescribed<'data>> {
         let is_expected =
             self.own == Own::Schema && self.wish.settings.envelope == Envelope::Debezium;
         is_expected.then(|| SelfDescribed::read(data))?
@@ -297,14 +299,18 @@ impl<'a> Converter<'a> {
 
     async fn add_decoded(&mut self, head: Head<'_>, value: &[u8]) -> Result<Result<Effect, Flaw>> {
         if let Some(own) = self.self_described(value) {
-            if let Some(column) = own.replaced_null() {
+            let (brought, payload) = (self.lookup.of_self_described(&own), own.payload.root());
+            if let Some(column) = brought.schema.replaced_null(payload) {
                 let why = format!(
                     "Connect writes the default of {column} in place of NULL. Set the connector's value.converter.replace.null.with.default=false"
                 );
                 self.on_doubt(head.record, &why)?;
             }
-            let translated = self.lookup.of_self_described(&own).and_then(|found| {
-                let data = own.to_avro().map_err(|why| format!("{}: {why}", found.name))?;
+            let translated = brought.found.clone().and_then(|found| {
+                let data = brought
+                    .schema
+                    .to_avro(payload)
+                    .map_err(|why| format!("{}: {why}", found.name))?;
                 Ok((found, data))
             });
             return match translated {

@@ -7,7 +7,9 @@ use kalda_client::ConsumedRecord;
 use kalda_inspect::named;
 use kalda_inspect::schema_ids::ids_of;
 use kalda_inspect::schemas::{SchemaError, Schemas};
-use kalda_schemas::{Format, Framed, Guid, Schema, SchemaId, SelfDescribed, Side, Style, percent};
+use kalda_schemas::{
+    ConnectSchema, Format, Framed, Guid, Schema, SchemaId, SelfDescribed, Side, Style, percent,
+};
 
 use crate::{Error, Result};
 
@@ -32,7 +34,7 @@ pub(crate) struct Lookup<'a> {
     #[expect(clippy::option_option, reason = "not asked yet, or no subject")]
     key_versions: Option<Option<Vec<KeySchema>>>,
     /// The schemas that records have brought along, by their text.
-    brought: BTreeMap<String, Result<Arc<Found>, String>>,
+    brought: BTreeMap<String, Arc<Brought>>,
     brought_count: u128,
 }
 
@@ -85,6 +87,13 @@ pub(crate) struct Found {
     pub(crate) schema: Arc<Schema>,
 }
 
+/// A schema that a record has brought along.
+pub(crate) struct Brought {
+    pub(crate) schema: ConnectSchema,
+    /// Its translation to Avro, or why there is none.
+    pub(crate) found: Result<Arc<Found>, String>,
+}
+
 pub(crate) fn framed<'a>(
     record: &'a ConsumedRecord,
     data: &'a [u8],
@@ -110,21 +119,28 @@ impl<'a> Lookup<'a> {
     }
 
     /// The schema of a value that has it within. Its id is valid only in this turn.
-    pub(crate) fn of_self_described(
-        &mut self,
-        value: &SelfDescribed,
-    ) -> Result<Arc<Found>, String> {
+    pub(crate) fn of_self_described(&mut self, value: &SelfDescribed<'_>) -> Arc<Brought> {
+        if let Some(known) = self.brought.get(value.schema) {
+            return Arc::clone(known);
+        }
         if self.brought.len() >= SCHEMAS_MAX {
             self.brought.clear();
         }
-        let found = self.brought.entry(value.schema.to_string()).or_insert_with(|| {
-            self.brought_count += 1;
-            let id = SchemaId::Guid(Guid(self.brought_count.to_be_bytes()));
-            let schema = value.avro_schema().map_err(|why| format!("{OWN_SCHEMA}: {why}"))?;
-            let name = OWN_SCHEMA.to_owned();
-            Ok(Arc::new(Found { id, name, number: None, schema: Arc::new(schema) }))
-        });
-        found.clone()
+        self.brought_count += 1;
+        let (schema, id) =
+            (value.connect_schema(), SchemaId::Guid(Guid(self.brought_count.to_be_bytes())));
+        let found =
+            schema.avro_schema().map_err(|why| format!("{OWN_SCHEMA}: {why}")).map(|avro| {
+                Arc::new(Found {
+                    id,
+                    name: OWN_SCHEMA.to_owned(),
+                    number: None,
+                    schema: Arc::new(avro),
+                })
+            });
+        let brought = Arc::new(Brought { schema, found });
+        self.brought.insert(value.schema.to_owned(), Arc::clone(&brought));
+        brought
     }
 
     /// The inner error says why there is no schema.

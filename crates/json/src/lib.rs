@@ -3,21 +3,21 @@
 //! The values of `serde_json` turn long numbers into doubles. Its feature `arbitrary_precision` would apply to the whole
 //! program, and changes how `serde` reads numbers in `flatten` and `untagged`.
 
-mod borrowed;
 mod decimal;
 mod number;
 mod parse;
 mod sieve;
-mod tree;
+mod tape;
 mod value;
+mod view;
 
 #[cfg(test)]
 mod tests;
 
-pub use borrowed::{Json, Object};
 pub use decimal::Decimal;
 pub use number::{Number, Spelling, has_doubles, respell};
-pub use parse::{Error, Part, Step, any_at, borrow, is_valid, parse, parts};
+pub use parse::{Error, Part, Step, any_at, borrow, is_valid, parse, parts, utf8};
 pub use sieve::Sieve;
-pub use tree::{Properties, Tree};
+pub use tape::Tape;
 pub use value::{Map, Value};
+pub use view::{Array, Finder, Json, Object};

@@ -9,7 +9,7 @@ use crate::decimal::split_exponent;
 /// A number as it was written. Numbers with the same value are equal.
 ///
 /// Its text has the syntax of JSON, and a [valid exponent](has_valid_exponent).
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct Number<T = String>(pub(crate) T);
 
 /// Whether the exponent, if there is one, fits into 32 bits.

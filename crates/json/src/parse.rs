@@ -7,10 +7,15 @@ use std::fmt;
 use jiter::{Jiter, JiterError, JiterErrorType, JsonErrorType, Peek};
 
 use crate::number::has_valid_exponent;
-use crate::{Json, Number, Object, Value};
+use crate::tape::Token;
+use crate::{Json, Tape, Value};
 
 /// Arrays and objects can be nested less deep than this.
 const DEPTH_END: usize = 128;
+/// Usual JSON has more bytes for each token, so that its tape need not grow.
+const BYTES_PER_TOKEN: usize = 6;
+/// A large text may be one string.
+const RESERVED_TOKENS_MAX: usize = 1_024;
 
 /// Why a text is no JSON, with its line and column.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -42,20 +47,29 @@ pub struct Part<'a> {
     pub string: Option<Cow<'a, str>>,
 }
 
+/// `str::from_utf8` with vector instructions.
+#[must_use]
+#[inline]
+pub fn utf8(bytes: &[u8]) -> Option<&str> {
+    simdutf8::basic::from_utf8(bytes).ok()
+}
+
 /// Reads one value.
 ///
 /// # Errors
 /// The text is no JSON, or has 128 levels.
 pub fn parse(text: &str) -> Result<Value, Error> {
-    borrow(text).map(Value::from)
+    borrow(text).map(|tape| tape.root().into())
 }
 
 /// Reads one value, and copies only the strings that have escapes.
 ///
 /// # Errors
 /// As [`parse`].
-pub fn borrow(text: &str) -> Result<Json<'_>, Error> {
-    read(text, |parser, first| parser.value(first, 0))
+pub fn borrow(text: &str) -> Result<Tape<'_>, Error> {
+    let mut tape =
+        Tape(Vec::with_capacity((text.len() / BYTES_PER_TOKEN).min(RESERVED_TOKENS_MAX)));
+    read(text, |parser, first| parser.value(first, 0, &mut tape)).map(|()| tape)
 }
 
 /// The properties of an object, also those with a repeated name, or the elements of an array. Other values have no parts.
@@ -78,12 +92,12 @@ pub fn parts(text: &str) -> Result<Vec<Part<'_>>, Error> {
     .map(|()| all)
 }
 
-/// The number, string, flag or null with which the bytes begin. What follows it need not be UTF-8.
-pub(crate) fn first_scalar(bytes: &[u8]) -> Option<Json<'_>> {
+/// Tests the number, string, flag or null with which the bytes begin. What follows it need not be UTF-8.
+pub(crate) fn test_first_scalar(bytes: &[u8], test: &dyn Fn(Json<'_>) -> bool) -> Option<bool> {
     let mut reader = Jiter::new(bytes);
     let first = reader.peek().ok().filter(|first| !matches!(*first, Peek::Array | Peek::Object))?;
     reader.known_skip(first).ok()?;
-    borrow(str::from_utf8(reader.slice_to_current(0)).ok()?).ok()
+    any_at(str::from_utf8(reader.slice_to_current(0)).ok()?, &[], test).ok()
 }
 
 /// Whether [`parse`] accepts the text. It builds nothing.
@@ -92,11 +106,11 @@ pub fn is_valid(text: &str) -> bool {
     read(text, |parser, first| parser.skip(first, 0)).is_ok()
 }
 
-/// Whether a value at the path passes the `test`. It checks the whole text, and builds only those values.
+/// Whether a value at the path passes the `test`. It checks the whole text, and keeps only those values.
 ///
 /// # Errors
 /// As [`parse`].
-pub fn any_at(text: &str, path: &[Step], test: &dyn Fn(&Json<'_>) -> bool) -> Result<bool, Error> {
+pub fn any_at(text: &str, path: &[Step], test: &dyn Fn(Json<'_>) -> bool) -> Result<bool, Error> {
     read(text, |parser, first| parser.any(first, 0, path, test))
 }
 
@@ -128,44 +142,62 @@ fn lend<'a>(text: &'a str, string: &str) -> Cow<'a, str> {
 }
 
 impl<'a> Parser<'a> {
-    fn value(&mut self, first: Peek, depth: usize) -> Parsed<Json<'a>> {
-        let mut value = Json::Null;
-        self.fill(&mut value, first, depth).map(|()| value)
-    }
-
-    /// Builds the value in its place, which saves copying it at each level.
     #[inline(always)]
-    fn fill(&mut self, place: &mut Json<'a>, first: Peek, depth: usize) -> Parsed<()> {
+    fn value(&mut self, first: Peek, depth: usize, tape: &mut Tape<'a>) -> Parsed<()> {
+        match first {
+            Peek::Array => self.array(depth, tape),
+            Peek::Object => self.object(depth, tape),
+            _ => self.scalar(first).map(|token| tape.0.push(token)),
+        }
+    }
+
+    #[inline(always)]
+    fn scalar(&mut self, first: Peek) -> Parsed<Token<'a>> {
         let text = self.1;
-        *place = match first {
-            Peek::Null => self.0.known_null().map(|()| Json::Null)?,
-            Peek::True | Peek::False => Json::Bool(self.0.known_bool(first)?),
-            Peek::String => Json::String(lend(text, self.0.known_str()?)),
-            Peek::Array => return self.fill_array(place, depth),
-            Peek::Object => return self.fill_object(place, depth),
-            _ => Json::Number(Number(self.number(first)?.into())),
-        };
-        Ok(())
+        Ok(match first {
+            Peek::Null => self.0.known_null().map(|()| Token::Null)?,
+            Peek::True | Peek::False => Token::Bool(self.0.known_bool(first)?),
+            Peek::String => Token::String(lend(text, self.0.known_str()?)),
+            _ => Token::Number(self.number(first)?),
+        })
     }
 
-    fn fill_array(&mut self, place: &mut Json<'a>, depth: usize) -> Parsed<()> {
-        let mut all = Vec::new();
+    fn array(&mut self, depth: usize, tape: &mut Tape<'a>) -> Parsed<()> {
+        let (start, mut len) = (tape.open(), 0);
         self.elements(depth, |parser, first| {
-            parser.fill(all.push_mut(Json::Null), first, depth + 1)
+            len += 1;
+            parser.value(first, depth + 1, tape)
         })?;
-        *place = Json::Array(all);
+        tape.close_array(start, len);
         Ok(())
     }
 
-    fn fill_object(&mut self, place: &mut Json<'a>, depth: usize) -> Parsed<()> {
-        let (text, mut all) = (self.1, Object::default());
+    fn object(&mut self, depth: usize, tape: &mut Tape<'a>) -> Parsed<()> {
+        let (text, mut object) = (self.1, tape.open_object());
         self.properties(
             depth,
             |name| lend(text, name),
-            |parser, name, first| parser.fill(all.entry(name), first, depth + 1),
+            |parser, name, first| {
+                tape.push_name(&mut object, name);
+                parser.value(first, depth + 1, tape)
+            },
         )?;
-        *place = Json::Object(all);
+        tape.close_object(&object);
         Ok(())
+    }
+
+    /// A single value needs no tape.
+    fn passes(
+        &mut self,
+        first: Peek,
+        depth: usize,
+        test: &dyn Fn(Json<'_>) -> bool,
+    ) -> Parsed<bool> {
+        if !matches!(first, Peek::Array | Peek::Object) {
+            return self.scalar(first).map(|token| test(Json::first_of(&[token])));
+        }
+        let mut tape = Tape(Vec::new());
+        self.value(first, depth, &mut tape).map(|()| test(tape.root()))
     }
 
     fn part(&mut self, name: Option<Cow<'a, str>>, first: Peek) -> Parsed<Part<'a>> {
@@ -195,11 +227,9 @@ impl<'a> Parser<'a> {
         first: Peek,
         depth: usize,
         path: &[Step],
-        test: &dyn Fn(&Json<'_>) -> bool,
+        test: &dyn Fn(Json<'_>) -> bool,
     ) -> Parsed<bool> {
-        let Some((step, rest)) = path.split_first() else {
-            return self.value(first, depth).map(|value| test(&value));
-        };
+        let Some((step, rest)) = path.split_first() else { return self.passes(first, depth, test) };
         let (inner, mut is_found) = (depth + 1, false);
         match (step, first) {
             (Step::Field(wanted), Peek::Object) => {

@@ -2,7 +2,7 @@
 
 use memchr::memmem::Finder;
 
-use crate::parse::first_scalar;
+use crate::parse::test_first_scalar;
 use crate::{Json, Step};
 
 /// Never rules out a text for which [`crate::any_at`] is true.
@@ -27,11 +27,11 @@ impl Sieve {
 
     /// Whether a value at the path may pass the `test`. It does not check that the text is UTF-8.
     #[must_use]
-    pub fn may_pass(&self, text: &[u8], test: &dyn Fn(&Json<'_>) -> bool) -> bool {
+    pub fn may_pass(&self, text: &[u8], test: &dyn Fn(Json<'_>) -> bool) -> bool {
         let mut ends = self.name.find_iter(text).map(|at| at + self.name.needle().len());
         let may_pass = |end: usize| {
             let value = text[end..].trim_ascii_start().strip_prefix(b":");
-            value.is_some_and(|value| first_scalar(value).is_none_or(|value| test(&value)))
+            value.is_some_and(|value| test_first_scalar(value, test).unwrap_or(true))
         };
         ends.any(may_pass) || self.escape.find(text).is_some()
     }

@@ -6,7 +6,9 @@ use proptest::prelude::*;
 use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use crate::number::{has_valid_exponent, positions, replace};
-use crate::{Json, Map, Number, Sieve, Spelling, Step, Value, any_at, is_valid, parse, respell};
+use crate::{
+    Json, Map, Number, Object, Sieve, Spelling, Step, Value, any_at, is_valid, parse, respell,
+};
 
 /// `serde_json` checks the text and limits its nesting. Each time it reports a number, the next one of the text is taken.
 fn plain(text: &str) -> Result<Value, serde_json::Error> {
@@ -104,6 +106,21 @@ fn plain_any(steps: &[Step], value: &Value, test: &dyn Fn(&Value) -> bool) -> bo
     }
 }
 
+/// The text of a tree, written without a tape.
+fn printed(value: &Value) -> String {
+    let quoted = |text: &str| serde_json::to_string(text).unwrap();
+    let property =
+        |(name, value): (&String, &Value)| format!("{}:{}", quoted(name), printed(value));
+    match value {
+        Value::Null => "null".to_owned(),
+        Value::Bool(flag) => flag.to_string(),
+        Value::Number(number) => number.to_string(),
+        Value::String(text) => quoted(text),
+        Value::Array(all) => format!("[{}]", Vec::from_iter(all.iter().map(printed)).join(",")),
+        Value::Object(all) => format!("{{{}}}", Vec::from_iter(all.iter().map(property)).join(",")),
+    }
+}
+
 /// The tree that [`crate::parts`] describes.
 fn from_parts(text: &str) -> Option<Value> {
     let parts = crate::parts(text).ok()?.into_iter().map(|part| {
@@ -167,11 +184,19 @@ proptest! {
         let tree = plain(&text).ok();
         prop_assert_eq!(parse(&text).ok().map(|value| value.to_string()), tree.as_ref().map(Value::to_string));
         prop_assert_eq!(is_valid(&text), tree.is_some());
+        if let Some((tape, tree)) = crate::borrow(&text).ok().zip(tree.as_ref()) {
+            prop_assert_eq!(tape.root().to_string(), printed(tree));
+            let mut finder = tape.root().as_object().map(Object::finder);
+            for name in ["b", "a", "c", "a", "d"] {
+                let found = finder.as_mut().and_then(|it| it.get(name)).map(Value::from);
+                prop_assert_eq!(found.as_ref(), tree.get(name));
+            }
+        }
         prop_assert_eq!(from_parts(&text), tree.clone());
         let one = Value::from(1);
         for test in [&(|value: &Value| *value == one) as &dyn Fn(&Value) -> bool, &|value| *value == "a", &|_| true] {
             let passes = tree.as_ref().map(|tree| plain_any(&steps, tree, test));
-            let test = &|json: &Json<'_>| test(&json.clone().into());
+            let test = &|json: Json<'_>| test(&json.into());
             prop_assert_eq!(any_at(&text, &steps, test).ok(), passes);
             prop_assert!(passes != Some(true) || Sieve::of(&steps).is_none_or(|sieve| sieve.may_pass(text.as_bytes(), test)));
         }
@@ -180,9 +205,14 @@ proptest! {
 
 #[test]
 fn a_repeated_name_counts_once_in_a_large_object() {
-    let properties = Vec::from_iter((0..100).map(|at| format!(r#""n{}":{at}"#, at % 70)));
+    let properties = Vec::from_iter((0..100).map(|at| format!(r#""n{}":[{at}]"#, at % 70)));
     let text = format!("{{{}}}", properties.join(","));
-    assert_eq!(crate::borrow(&text).unwrap().to_string(), plain(&text).unwrap().to_string());
+    let (tape, tree) = (crate::borrow(&text).unwrap(), plain(&text).unwrap());
+    assert_eq!(tape.root().to_string(), printed(&tree));
+    let mut finder = tape.root().as_object().unwrap().finder();
+    for name in ["n0", "n69", "n1", "n70", "n29"] {
+        assert_eq!(finder.get(name).map(Value::from).as_ref(), tree.get(name));
+    }
 }
 
 #[test]

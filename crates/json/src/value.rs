@@ -1,29 +1,35 @@
-//! JSON that owns its texts, for documents that are kept or changed.
+//! JSON that owns its texts, for documents that are kept or changed. The methods have the names and meanings of those
+//! in `serde_json`.
 
+use std::fmt;
 use std::ops::{Deref, DerefMut, Index, IndexMut};
+use std::str::FromStr;
 
-use crate::tree::{Properties, Tree};
+use crate::{Number, Tape};
 
 /// Any JSON.
-pub type Value = Tree<String, Map>;
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub enum Value {
+    /// `null`.
+    #[default]
+    Null,
+    /// `true` or `false`.
+    Bool(bool),
+    /// A number with all its digits.
+    Number(Number),
+    /// A text.
+    String(String),
+    /// An array.
+    Array(Vec<Self>),
+    /// An object.
+    Object(Map),
+}
 
 type Entries = indexmap::IndexMap<String, Value, ahash::RandomState>;
 
 /// The properties of an object, in their order. The order does not count for equality.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Map(Entries);
-
-impl Properties for Map {
-    type Value = Value;
-
-    fn value_of(&self, name: &str) -> Option<&Value> {
-        self.0.get(name)
-    }
-
-    fn pairs(&self) -> impl Iterator<Item = (&str, &Value)> {
-        self.0.iter().map(|(name, value)| (&**name, value))
-    }
-}
 
 impl Deref for Map {
     type Target = Entries;
@@ -64,6 +70,85 @@ impl<'a> IntoIterator for &'a Map {
 }
 
 impl Value {
+    /// The flag, if it is one.
+    #[must_use]
+    pub fn as_bool(&self) -> Option<bool> {
+        if let Self::Bool(it) = self { Some(*it) } else { None }
+    }
+
+    /// The number, if it is one.
+    #[must_use]
+    pub fn as_number(&self) -> Option<&Number> {
+        if let Self::Number(it) = self { Some(it) } else { None }
+    }
+
+    /// The text, if it is one.
+    #[must_use]
+    pub fn as_str(&self) -> Option<&str> {
+        if let Self::String(it) = self { Some(it) } else { None }
+    }
+
+    /// The elements of an array.
+    #[must_use]
+    pub fn as_array(&self) -> Option<&Vec<Self>> {
+        if let Self::Array(it) = self { Some(it) } else { None }
+    }
+
+    /// The properties of an object.
+    #[must_use]
+    pub fn as_object(&self) -> Option<&Map> {
+        if let Self::Object(it) = self { Some(it) } else { None }
+    }
+
+    /// A number as the type `N`. An integer type takes no point and no exponent; a floating one
+    /// rounds, and can overflow to infinity.
+    #[must_use]
+    pub fn to<N: FromStr>(&self) -> Option<N> {
+        self.as_number()?.as_str().parse().ok()
+    }
+
+    /// Whether it is `null`.
+    #[must_use]
+    pub fn is_null(&self) -> bool {
+        matches!(self, Self::Null)
+    }
+
+    /// Whether it is `true` or `false`.
+    #[must_use]
+    pub fn is_boolean(&self) -> bool {
+        matches!(self, Self::Bool(_))
+    }
+
+    /// Whether it is a number.
+    #[must_use]
+    pub fn is_number(&self) -> bool {
+        matches!(self, Self::Number(_))
+    }
+
+    /// Whether it is a text.
+    #[must_use]
+    pub fn is_string(&self) -> bool {
+        matches!(self, Self::String(_))
+    }
+
+    /// Whether it is an array.
+    #[must_use]
+    pub fn is_array(&self) -> bool {
+        matches!(self, Self::Array(_))
+    }
+
+    /// Whether it is an object.
+    #[must_use]
+    pub fn is_object(&self) -> bool {
+        matches!(self, Self::Object(_))
+    }
+
+    /// A property of an object.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&Self> {
+        self.as_object()?.get(name)
+    }
+
     /// The value at a JSON pointer: <https://www.rfc-editor.org/rfc/rfc6901>.
     #[must_use]
     pub fn pointer(&self, pointer: &str) -> Option<&Self> {
@@ -85,6 +170,13 @@ impl Value {
             }
             _ => {}
         }
+    }
+}
+
+/// Without white space.
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Tape::from(self).root().fmt(f)
     }
 }
 
@@ -123,6 +215,18 @@ impl PartialEq<bool> for Value {
 impl From<bool> for Value {
     fn from(flag: bool) -> Self {
         Self::Bool(flag)
+    }
+}
+
+impl From<i64> for Value {
+    fn from(number: i64) -> Self {
+        Self::Number(Number(number.to_string()))
+    }
+}
+
+impl From<&str> for Value {
+    fn from(text: &str) -> Self {
+        Self::String(text.into())
     }
 }
 

@@ -345,13 +345,19 @@ impl Cells {
 
     /// `None` if the bytes are no UTF-8, at which readers of a table would fail.
     pub(crate) fn text(&mut self, text: &[u8]) -> Option<()> {
-        str::from_utf8(text).ok()?;
+        kalda_json::utf8(text)?;
         self.binary(text)
     }
 
     pub(crate) fn binary(&mut self, bytes: &[u8]) -> Option<()> {
-        self.bytes.extend_from_slice(bytes);
-        self.push(Cell::Bytes(bytes.len()))
+        self.written(|all| all.extend_from_slice(bytes))
+    }
+
+    /// The value is what `write` appends.
+    pub(crate) fn written(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> Option<()> {
+        let start = self.bytes.len();
+        write(&mut self.bytes);
+        self.push(Cell::Bytes(self.bytes.len() - start))
             .filter(|()| self.bytes.len() <= limits::OUTPUT_BYTES_MAX)
     }
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kalda_json::Value;
+use kalda_json::{Json, Step, Tape, Value};
 use serde_json::json;
 
 use crate::{Format, Schema, json, limits, varint};
@@ -22,56 +22,78 @@ pub(crate) const HAS_DEFAULT: &str = "connect.has.default";
 
 /// A key or a value with its schema.
 #[derive(Debug)]
-pub struct SelfDescribed {
-    /// The schema, in Connect's own notation.
-    pub schema: Value,
+pub struct SelfDescribed<'a> {
+    /// The text of the schema. Most records repeat it, so the caller keeps what it has parsed.
+    pub schema: &'a str,
     /// The data.
-    pub payload: Value,
+    pub payload: Tape<'a>,
 }
 
-impl SelfDescribed {
+/// A schema in Connect's own notation.
+#[derive(Debug)]
+pub struct ConnectSchema(Value);
+
+impl<'a> SelfDescribed<'a> {
     /// `None` if the converter has not written the data, or without `schemas.enable`.
     #[must_use]
-    pub fn read(data: &[u8]) -> Option<Self> {
+    pub fn read(data: &'a [u8]) -> Option<Self> {
         // The converter always begins in this way, so other JSON is not parsed twice.
-        let text = data.starts_with(br#"{"schema":"#).then(|| str::from_utf8(data).ok())??;
-        let Value::Object(mut parts) = kalda_json::parse(text).ok()? else { return None };
-        let (schema, payload) = (parts.swap_remove("schema")?, parts.swap_remove("payload")?);
-        (parts.is_empty() && schema["type"].is_string()).then_some(Self { schema, payload })
+        let text = data.starts_with(br#"{"schema":"#).then(|| kalda_json::utf8(data))??;
+        let (mut schema, mut payload) = (None, None);
+        for part in kalda_json::parts(text).ok()? {
+            match part.name.as_deref()? {
+                "schema" => schema = Some(part.json),
+                "payload" => payload = Some(part.json),
+                _ => return None,
+            }
+        }
+        let (schema, payload) = (schema?, kalda_json::borrow(payload?).ok()?);
+        let path = [Step::Field("type".to_owned())];
+        let has_type = kalda_json::any_at(schema, &path, &|it| it.as_str().is_some()).ok()?;
+        has_type.then_some(Self { schema, payload })
     }
 
+    /// Parses its schema.
+    #[must_use]
+    pub fn connect_schema(&self) -> ConnectSchema {
+        ConnectSchema(kalda_json::parse(self.schema).unwrap_or_default())
+    }
+}
+
+impl ConnectSchema {
     /// The schema of [`to_avro`](Self::to_avro).
     ///
     /// # Errors
     /// The schema is invalid, or exceeds a limit.
     pub fn avro_schema(&self) -> Result<Schema, String> {
-        Schema::parse(Format::Avro, &Records::default().plain(&self.schema)?.to_string(), &[])
+        Schema::parse(Format::Avro, &Records::default().plain(&self.0)?.to_string(), &[])
     }
 
     /// A column in which this event of Debezium may have the default in place of NULL.
     ///
     /// Outside of snapshots, Debezium leaves `source.snapshot` null. So its default shows that the converter replaces nulls.
     #[must_use]
-    pub fn replaced_null(&self) -> Option<&str> {
+    pub fn replaced_null(&self, payload: Json<'_>) -> Option<&str> {
         let inner = |name: &'static str| {
-            fields(&self.schema).filter(move |(own, _)| *own == name).flat_map(|(_, of)| fields(of))
+            fields(&self.0).filter(move |(own, _)| *own == name).flat_map(|(_, of)| fields(of))
         };
         let may_be_replaced =
             |schema: &Value| schema["optional"] == true && !schema["default"].is_null();
-        let is_replacing = self.payload["source"]["snapshot"].as_str() == Some("false")
+        let snapshot = payload.get("source").and_then(|source| source.get("snapshot"));
+        let is_replacing = snapshot.and_then(Json::as_str) == Some("false")
             && inner("source").any(|(name, schema)| name == "snapshot" && may_be_replaced(schema));
         let column =
             is_replacing.then(|| inner("after").find(|(_, schema)| may_be_replaced(schema)));
         column?.map(|(name, _)| name)
     }
 
-    /// The payload in Avro's binary encoding.
+    /// A payload in Avro's binary encoding.
     ///
     /// # Errors
     /// The payload does not fit the schema. The error names the field, and quotes no data.
-    pub fn to_avro(&self) -> Result<Vec<u8>, String> {
+    pub fn to_avro(&self, payload: Json<'_>) -> Result<Vec<u8>, String> {
         let mut out = Vec::new();
-        write_plain(&self.schema, &self.payload, &mut out).map(|()| out)
+        write_plain(&self.0, payload, &mut out).map(|()| out)
     }
 }
 
@@ -148,7 +170,7 @@ impl Records {
     }
 }
 
-fn write(schema: &Value, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
+fn write(schema: &Value, value: Json<'_>, out: &mut Vec<u8>) -> Result<(), String> {
     if schema["optional"] == true {
         write_long((!value.is_null()).into(), out);
         if value.is_null() {
@@ -158,45 +180,43 @@ fn write(schema: &Value, value: &Value, out: &mut Vec<u8>) -> Result<(), String>
     write_plain(schema, value, out)
 }
 
-fn write_plain(schema: &Value, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
+fn write_plain(schema: &Value, value: Json<'_>, out: &mut Vec<u8>) -> Result<(), String> {
     let wrong = || format!("expected {}", kind(schema));
     match (kind(schema), value) {
-        ("boolean", Value::Bool(flag)) => out.push((*flag).into()),
+        ("boolean", Json::Bool(flag)) => out.push(flag.into()),
         ("int8" | "int16" | "int32" | "int64", _) => write_long(value.to().ok_or_else(wrong)?, out),
-        ("float", _) => {
-            out.extend(json::to_float::<f32>(&value.into()).ok_or_else(wrong)?.to_le_bytes())
-        }
-        ("double", _) => {
-            out.extend(json::to_float::<f64>(&value.into()).ok_or_else(wrong)?.to_le_bytes())
-        }
-        ("string", Value::String(text)) => write_bytes(text.as_bytes(), out),
-        ("bytes", Value::String(text)) => {
+        ("float", _) => out.extend(json::to_float::<f32>(value).ok_or_else(wrong)?.to_le_bytes()),
+        ("double", _) => out.extend(json::to_float::<f64>(value).ok_or_else(wrong)?.to_le_bytes()),
+        ("string", Json::String(text)) => write_bytes(text.as_bytes(), out),
+        ("bytes", Json::String(text)) => {
             write_bytes(&STANDARD.decode(text).map_err(|_| wrong())?, out);
         }
         // With `decimal.format=NUMERIC`.
-        ("bytes", Value::Number(number)) if schema["name"] == DECIMAL => {
+        ("bytes", Json::Number(number)) if schema["name"] == DECIMAL => {
             let digits = number.decimal().scaled(scale(schema)?).ok_or_else(wrong)?;
             write_bytes(&json::twos_complement(digits), out);
         }
-        ("array", Value::Array(all)) => {
-            write_block(all, out, |item, out| write(&schema["items"], item, out))?;
+        ("array", Json::Array(all)) => {
+            write_block(all.items(), out, |item, out| write(&schema["items"], item, out))?;
         }
-        ("map", Value::Object(all)) if kind(&schema["keys"]) == "string" => {
-            write_block(all, out, |(key, value), out| {
+        ("map", Json::Object(all)) if kind(&schema["keys"]) == "string" => {
+            write_block(all.properties(), out, |(key, value), out| {
                 write_bytes(key.as_bytes(), out);
                 write(&schema["values"], value, out)
             })?;
         }
-        ("map", Value::Array(pairs)) if kind(&schema["keys"]) != "string" => {
-            write_block(pairs, out, |pair, out| {
-                let [key, value] = json::elements(pair) else { return Err(wrong()) };
-                write(&schema["keys"], key, out)?;
-                write(&schema["values"], value, out)
+        ("map", Json::Array(pairs)) if kind(&schema["keys"]) != "string" => {
+            write_block(pairs.items(), out, |pair, out| {
+                let pair = pair.as_array().filter(|it| it.items().len() == 2).ok_or_else(wrong)?;
+                let mut parts = ["keys", "values"].into_iter().zip(pair.items());
+                parts.try_for_each(|(name, part)| write(&schema[name], part, out))
             })?;
         }
-        ("struct", Value::Object(_)) => {
+        ("struct", Json::Object(all)) => {
+            let mut finder = all.finder();
             for (name, field) in fields(schema) {
-                write(field, &value[name], out).map_err(json::at(name))?;
+                write(field, finder.get(name).unwrap_or(Json::Null), out)
+                    .map_err(json::at(name))?;
             }
         }
         _ => return Err(wrong()),
@@ -205,11 +225,10 @@ fn write_plain(schema: &Value, value: &Value, out: &mut Vec<u8>) -> Result<(), S
 }
 
 fn write_block<T>(
-    all: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>,
+    all: impl ExactSizeIterator<Item = T>,
     out: &mut Vec<u8>,
     write_one: impl Fn(T, &mut Vec<u8>) -> Result<(), String>,
 ) -> Result<(), String> {
-    let all = all.into_iter();
     if all.len() > 0 {
         write_long(all.len() as i64, out);
     }
@@ -260,7 +279,9 @@ mod tests {
         let schema = json!({"type": "struct", "fields": [{"field": "a", "type": "struct", "fields": [schema]}]});
         let text = json!({"schema": schema, "payload": {"a": {"f": payload}}}).to_string();
         let record = SelfDescribed::read(text.as_bytes()).unwrap();
-        let json = record.avro_schema()?.decode(None, &record.to_avro()?, Style::Readable).unwrap();
+        let schema = record.connect_schema();
+        let (avro, data) = (schema.avro_schema()?, schema.to_avro(record.payload.root())?);
+        let json = avro.decode(None, &data, Style::Readable).unwrap();
         Ok(json[r#"{"a":{"f":"#.len()..json.len() - 2].to_owned())
     }
 

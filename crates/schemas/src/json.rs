@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use kalda_json::{Decimal, Json, Object, Value};
+use kalda_json::{Decimal, Json, Tape, Value};
 use serde_json::ser::{CompactFormatter, Formatter as _};
 
 use crate::limits;
@@ -13,10 +13,10 @@ const QUOTED_CHARS_MAX: usize = 80;
 const IN_MEMORY: &str = "a vector takes all bytes";
 
 pub(crate) fn parse(text: &str) -> Result<Value, String> {
-    borrow(text).map(Value::from)
+    borrow(text).map(|tape| tape.root().into())
 }
 
-pub(crate) fn borrow(text: &str) -> Result<Json<'_>, String> {
+pub(crate) fn borrow(text: &str) -> Result<Tape<'_>, String> {
     kalda_json::borrow(text).map_err(|error| match error.is_too_deep() {
         true => limits::exceeded(limits::DEPTH_MAX, "levels of nesting"),
         false => format!("invalid JSON: {error}"),
@@ -29,17 +29,12 @@ pub(crate) fn shortened(text: &str) -> &str {
 
 /// The error for a value of the wrong kind.
 pub(crate) fn expected(wanted: &str, found: &Value) -> String {
-    let outside = match found {
-        Value::Array(_) => Json::Array(Vec::new()),
-        Value::Object(_) => Json::Object(Object::default()),
-        scalar => scalar.into(),
-    };
-    mismatch(wanted, &outside)
+    mismatch(wanted, Tape::from(found).root())
 }
 
 /// The same for data.
 #[cold]
-pub(crate) fn mismatch(wanted: &str, found: &Json<'_>) -> String {
+pub(crate) fn mismatch(wanted: &str, found: Json<'_>) -> String {
     let found = match found {
         Json::Array(_) => "an array".to_owned(),
         Json::Object(_) => "an object".to_owned(),
@@ -76,9 +71,9 @@ impl Output {
 
     /// A text in quotation marks. Bytes that are no text become hexadecimal digits.
     pub(crate) fn text(&mut self, bytes: &[u8]) {
-        match str::from_utf8(bytes) {
-            Ok(text) => serde_json::to_writer(&mut self.0, text).expect(IN_MEMORY),
-            Err(_) => self.raw(&hexadecimal(bytes)),
+        match kalda_json::utf8(bytes) {
+            Some(text) => Json::String(text).write(&mut self.0),
+            None => self.raw(&hexadecimal(bytes)),
         }
     }
 
@@ -181,7 +176,7 @@ pub(crate) fn decimal(bytes: &[u8], scale: u32) -> String {
 
 /// The nearest `f32` or `f64` of a number, or of the text that [`float`] writes. `None` if the number
 /// is too large.
-pub(crate) fn to_float<T: FromStr + Into<f64> + Copy>(value: &Json<'_>) -> Option<T> {
+pub(crate) fn to_float<T: FromStr + Into<f64> + Copy>(value: Json<'_>) -> Option<T> {
     match value.as_str() {
         Some(word @ ("NaN" | "Infinity" | "-Infinity")) => word.parse().ok(),
         _ => value.to::<T>().filter(|it| (*it).into().is_finite()),
@@ -194,16 +189,17 @@ pub(crate) fn parse_float<T: FromStr + Into<f64> + Copy>(text: &str) -> Option<T
 }
 
 /// The value of a number, or of a text with one.
-pub(crate) fn to_exact(value: &Json<'_>) -> Option<Decimal> {
+pub(crate) fn to_exact(value: Json<'_>) -> Option<Decimal> {
     value.as_str().map_or_else(|| Some(value.as_number()?.decimal()), Decimal::parse)
 }
 
 /// The digits of a decimal number, and how many of them follow the point.
-pub(crate) fn to_decimal(value: &Json<'_>) -> Result<(i128, u32), String> {
+pub(crate) fn to_decimal(value: Json<'_>) -> Result<(i128, u32), String> {
     let exact = || {
-        let text = match value {
+        let text = match &value {
             Json::String(text) if !text.contains(['e', 'E']) => text,
-            other => other.as_number()?.as_str(),
+            Json::Number(number) => number.as_str(),
+            _ => return None,
         };
         let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
         let part = digits.split_once('.').map_or(0, |it| it.1.len() as i64);

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 
 pub use catalog::{Absence, Catalog, NoCatalog};
 pub use comparison::{Change, Incompatibility, Policy};
-pub use connect::SelfDescribed;
+pub use connect::{ConnectSchema, SelfDescribed};
 pub use frame::{Framed, Guid, LIKELY_IDS, SchemaId, Side};
 pub use json_schema::Sample;
 pub use limits::{IMPORTS_MAX, SCHEMA_BYTES_MAX};
@@ -234,8 +234,7 @@ impl Schema {
         let json = match &self.0 {
             Parsed::Avro(schema) => schema.to_json(data, style),
             // Callers put the text into JSON of their own, or print one record on each line.
-            Parsed::Json(_) => std::str::from_utf8(data)
-                .ok()
+            Parsed::Json(_) => kalda_json::utf8(data)
                 .filter(|it| kalda_json::is_valid(it))
                 .map(|it| it.replace(['\n', '\r'], " ")),
             Parsed::Protobuf(schema) => schema.to_json(position, data, style),
@@ -288,14 +287,12 @@ impl Schema {
         style: Style,
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
-        let value = json::borrow(json.trim_start_matches('\u{feff}'))?;
+        let tape = json::borrow(json.trim_start_matches('\u{feff}'))?;
+        let value = tape.root();
         match &self.0 {
-            Parsed::Avro(schema) => schema.encode(&value, style, out),
-            Parsed::Json(schema) => {
-                let text = value.to_string();
-                schema.validate(&value.into()).map(|()| out.extend(text.as_bytes()))
-            }
-            Parsed::Protobuf(schema) => schema.encode(position, &value, style, out),
+            Parsed::Avro(schema) => schema.encode(value, style, out),
+            Parsed::Json(schema) => schema.validate(value).map(|()| value.write(out)),
+            Parsed::Protobuf(schema) => schema.encode(position, value, style, out),
         }
     }
 }

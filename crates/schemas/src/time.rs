@@ -1,5 +1,6 @@
 //! Times and durations as text, with seconds and nanoseconds.
 
+use kalda_json::Json;
 use kalda_model::WallMs;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -47,7 +48,7 @@ pub(crate) fn parse_date(text: &str) -> Option<i64> {
 }
 
 pub(crate) fn parse_duration(text: &str) -> Option<[i64; 2]> {
-    let (digits, places) = json::to_decimal(&text.strip_suffix('s')?.into()).ok()?;
+    let (digits, places) = json::to_decimal(Json::String(text.strip_suffix('s')?)).ok()?;
     let nanos = digits.checked_mul(10_i128.pow(9_u32.checked_sub(places)?))?;
     Some([(nanos / NANOS).try_into().ok()?, (nanos % NANOS) as i64])
 }

@@ -1,10 +1,9 @@
 //! Reads CSV as spreadsheets save it. The caller chooses among the separators that the first row has.
 
-use std::borrow::Cow;
 use std::io::{self, BufRead, Read as _};
 
 use csv::{ByteRecord, ReaderBuilder};
-use encoding_rs::UTF_8;
+use kalda_json::utf8;
 
 pub(crate) const SEPARATORS: [u8; 4] = *b",;\t|";
 /// A last row that no text has. The parser accepts a quote that is never closed, and this row then ends up in that cell.
@@ -161,14 +160,6 @@ fn cells(row: &ByteRecord) -> Result<Vec<&str>, String> {
 pub(crate) fn text(bytes: &[u8]) -> Result<&str, String> {
     // UTF-16 without a byte order mark is valid UTF-8 with zeros.
     Ok(utf8(bytes).filter(|_| memchr::memchr(0, bytes).is_none()).ok_or(NO_TEXT)?)
-}
-
-/// `str::from_utf8` with vector instructions.
-pub(crate) fn utf8(bytes: &[u8]) -> Option<&str> {
-    match UTF_8.decode_without_bom_handling_and_without_replacement(bytes)? {
-        Cow::Borrowed(text) => Some(text),
-        Cow::Owned(_) => unreachable!("UTF-8 needs no conversion"),
-    }
 }
 
 /// A number such as `1.50E+02`, if it has all digits of the original.

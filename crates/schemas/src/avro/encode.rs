@@ -3,7 +3,7 @@
 
 use std::str::FromStr;
 
-use kalda_json::{Decimal, Json, Number, Object};
+use kalda_json::{Decimal, Json, Object, Tape};
 
 use super::{Avro, Field, Kind, Type};
 use crate::limits::{self, OUTPUT_BYTES_MAX, Steps};
@@ -12,7 +12,7 @@ use crate::{Style, Takes, json, time, varint};
 impl Avro {
     pub(crate) fn encode(
         &self,
-        value: &Json<'_>,
+        value: Json<'_>,
         style: Style,
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
@@ -39,7 +39,7 @@ impl Avro {
         let (types, out) = (&self.types, &mut Vec::new());
         let style = Style::Readable;
         let mut writer = Writer { types, style, is_default: false, is_lenient: false, steps, out };
-        writer.union(branches, &json::borrow(json).ok()?, 0).ok()?
+        writer.union(branches, json::borrow(json).ok()?.root(), 0).ok()?
     }
 }
 
@@ -55,7 +55,7 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    fn value(&mut self, index: usize, value: &Json<'_>, depth: usize) -> Result<(), String> {
+    fn value(&mut self, index: usize, value: Json<'_>, depth: usize) -> Result<(), String> {
         self.steps.add(1 + value.as_str().map_or(0, |text| text.len() / 64))?;
         limits::check_depth(depth)?;
         limits::within(self.out.len(), OUTPUT_BYTES_MAX, "bytes")?;
@@ -67,7 +67,7 @@ impl Writer<'_> {
         };
         match (&it.kind, value) {
             (Kind::Null, Json::Null) => {}
-            (Kind::Boolean, Json::Bool(flag)) => self.out.push((*flag).into()),
+            (Kind::Boolean, Json::Bool(flag)) => self.out.push(flag.into()),
             (Kind::Int, _) => self.integer(
                 self.whole(it, value).filter(|it| i32::try_from(*it).is_ok()).ok_or_else(wrong)?,
             ),
@@ -92,8 +92,8 @@ impl Writer<'_> {
                 self.integer(symbols.iter().position(|it| it == symbol).ok_or_else(wrong)? as i64);
             }
             (Kind::Array(items), Json::Array(all)) => {
-                self.block(all.len());
-                for (at, item) in all.iter().enumerate() {
+                self.block(all.items().len());
+                for (at, item) in all.items().enumerate() {
                     self.value(*items, item, depth + 1)
                         .map_err(|error| format!("{at}: {error}"))?;
                 }
@@ -115,10 +115,11 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn record(&mut self, fields: &[Field], all: &Object<'_>, depth: usize) -> Result<(), String> {
-        let mut used = 0;
+    fn record(&mut self, fields: &[Field], all: Object<'_>, depth: usize) -> Result<(), String> {
+        self.steps.add(all.properties().len() / 8)?;
+        let (mut finder, mut used) = (all.finder(), 0);
         for field in fields {
-            let written = match (all.get_at(used, &field.name), &field.default) {
+            let written = match (finder.get(&field.name), &field.default) {
                 (Some(value), _) => {
                     used += 1;
                     self.value(field.index, value, depth)
@@ -127,7 +128,7 @@ impl Writer<'_> {
                     // Schemas write bytes in the standard way.
                     let before = (self.style, self.is_default);
                     (self.style, self.is_default) = (Style::Standard, true);
-                    let written = self.value(field.index, &default.into(), depth);
+                    let written = self.value(field.index, Tape::from(default).root(), depth);
                     (self.style, self.is_default) = before;
                     written
                 }
@@ -152,7 +153,7 @@ impl Writer<'_> {
     fn union(
         &mut self,
         branches: &[usize],
-        value: &Json<'_>,
+        value: Json<'_>,
         depth: usize,
     ) -> Result<Option<usize>, String> {
         self.steps.add(branches.len() / 8)?;
@@ -189,12 +190,7 @@ impl Writer<'_> {
     }
 
     /// Writes a value that does not name its branch.
-    fn bare(
-        &mut self,
-        branches: &[usize],
-        value: &Json<'_>,
-        depth: usize,
-    ) -> Result<usize, String> {
+    fn bare(&mut self, branches: &[usize], value: Json<'_>, depth: usize) -> Result<usize, String> {
         let kind = |at: usize| &self.types[branches[at]].kind;
         // An optional value has only one branch that can take it.
         if branches.len() == 2
@@ -229,7 +225,7 @@ impl Writer<'_> {
         &mut self,
         branches: &[usize],
         at: usize,
-        value: &Json<'_>,
+        value: Json<'_>,
         depth: usize,
     ) -> Result<(), String> {
         let start = self.out.len();
@@ -238,7 +234,7 @@ impl Writer<'_> {
     }
 
     #[inline]
-    fn whole(&self, it: &Type, value: &Json<'_>) -> Option<i64> {
+    fn whole(&self, it: &Type, value: Json<'_>) -> Option<i64> {
         let plain = value.to::<i64>();
         if plain.is_some() || !self.is_lenient {
             return plain;
@@ -249,12 +245,12 @@ impl Writer<'_> {
         number.or_else(|| in_units(it, value.as_str()?))?.try_into().ok()
     }
 
-    fn float<T: FromStr + Into<f64> + Copy>(&self, value: &Json<'_>) -> Option<T> {
+    fn float<T: FromStr + Into<f64> + Copy>(&self, value: Json<'_>) -> Option<T> {
         let text = value.as_str().filter(|_| self.is_default);
         text.map_or_else(|| json::to_float(value), json::parse_float)
     }
 
-    fn binary(&self, it: &Type, value: &Json<'_>) -> Result<Vec<u8>, String> {
+    fn binary(&self, it: &Type, value: Json<'_>) -> Result<Vec<u8>, String> {
         let bytes = match (value.as_str(), it.scale()) {
             (Some(text), Some(scale))
                 if self.style == Style::Standard
@@ -309,9 +305,9 @@ enum Fit {
     Refused,
 }
 
-fn fit(kind: &Kind, value: &Json<'_>) -> Fit {
+fn fit(kind: &Kind, value: Json<'_>) -> Fit {
     let keeps = |printed: Option<String>| {
-        printed.and_then(|it| Decimal::parse(&it)) == value.as_number().map(Number::decimal)
+        printed.and_then(|it| Decimal::parse(&it)) == value.as_number().map(|it| it.decimal())
     };
     match (kind, value) {
         (Kind::Null, Json::Null) => Fit::Own,
@@ -358,7 +354,7 @@ fn time_example(it: &Type) -> Option<String> {
 }
 
 /// Never rounds.
-fn decimal(it: &Type, scale: u32, value: &Json<'_>) -> Result<Vec<u8>, String> {
+fn decimal(it: &Type, scale: u32, value: Json<'_>) -> Result<Vec<u8>, String> {
     let exact = json::to_exact(value).ok_or_else(|| json::mismatch("a decimal", value))?;
     let (number, precision) = (exact.scaled(scale), it.number("precision").unwrap_or(38));
     let number = number.filter(|it| it.unsigned_abs().checked_ilog10().unwrap_or(0) < precision);

@@ -69,17 +69,17 @@ impl JsonSchema {
 
 /// The error names the field, but quotes no data: it outlasts an erasure of the record.
 pub(crate) fn read_cells(root: &Type, data: &[u8], out: &mut Cells) -> Result<(), String> {
-    let text = str::from_utf8(data).map_err(|_| "the value is no text in UTF-8")?;
-    cell(root, &json::borrow(text)?, out)
+    let text = kalda_json::utf8(data).ok_or("the value is no text in UTF-8")?;
+    cell(root, json::borrow(text)?.root(), out)
 }
 
-fn cell(kind: &Type, value: &Json<'_>, out: &mut Cells) -> Result<(), String> {
+fn cell(kind: &Type, value: Json<'_>, out: &mut Cells) -> Result<(), String> {
     let wrong = || format!("expected {}", expectation(kind));
     let pushed = match (kind, value) {
         (_, Json::Null) => out.push(Cell::Null),
         (Type::Text | Type::Scalar, Json::String(text)) => out.binary(text.as_bytes()),
-        (Type::Json | Type::Scalar, _) => out.binary(value.to_string().as_bytes()),
-        (Type::Boolean, Json::Bool(flag)) => out.push(Cell::Integer((*flag).into())),
+        (Type::Json | Type::Scalar, _) => out.written(|bytes| value.write(bytes)),
+        (Type::Boolean, Json::Bool(flag)) => out.push(Cell::Integer(flag.into())),
         (Type::Long, Json::Number(number)) => {
             let whole = value.to().or_else(|| number.decimal().scaled(0)?.try_into().ok());
             out.push(Cell::Integer(whole.ok_or_else(wrong)?))
@@ -90,12 +90,8 @@ fn cell(kind: &Type, value: &Json<'_>, out: &mut Cells) -> Result<(), String> {
                 value.as_number().is_some_and(|number| is_rounded(number.as_str(), double));
             out.push(Cell::Float(double))
         }
-        (Type::Timestamp, Json::String(text)) if text == "infinity" => {
-            out.push(Cell::Integer(i64::MAX))
-        }
-        (Type::Timestamp, Json::String(text)) if text == "-infinity" => {
-            out.push(Cell::Integer(-i64::MAX))
-        }
+        (Type::Timestamp, Json::String("infinity")) => out.push(Cell::Integer(i64::MAX)),
+        (Type::Timestamp, Json::String("-infinity")) => out.push(Cell::Integer(-i64::MAX)),
         (Type::Date, Json::String(text)) => {
             out.push(Cell::Integer(time::parse_date(text).ok_or_else(wrong)?))
         }
@@ -103,8 +99,8 @@ fn cell(kind: &Type, value: &Json<'_>, out: &mut Cells) -> Result<(), String> {
             out.push(Cell::Integer(time::parse_micros(text).ok_or_else(wrong)?))
         }
         (Type::List(element), Json::Array(all)) => {
-            out.push(Cell::Items(all.len())).ok_or_else(limits::undecodable)?;
-            return all.iter().try_for_each(|it| cell(element, it, out));
+            out.push(Cell::Items(all.items().len())).ok_or_else(limits::undecodable)?;
+            return all.items().try_for_each(|it| cell(element, it, out));
         }
         (Type::Struct(fields), Json::Object(all)) => return object(fields, all, out),
         _ => return Err(wrong()),
@@ -132,25 +128,20 @@ fn expectation(kind: &Type) -> &'static str {
 }
 
 /// Also fails if a closed object has a property without a column, which would be lost.
-fn object(fields: &[Field], all: &Object<'_>, out: &mut Cells) -> Result<(), String> {
+fn object(fields: &[Field], all: Object<'_>, out: &mut Cells) -> Result<(), String> {
     let is_open = fields.last().is_some_and(|it| it.name == OTHERS);
     let named = &fields[..fields.len() - usize::from(is_open)];
     out.push(Cell::Struct).ok_or_else(limits::undecodable)?;
-    let mut used = 0;
+    let (mut finder, mut used) = (all.finder(), 0);
     for field in named {
-        let value = all.get(&field.name).inspect(|_| used += 1);
-        cell(&field.kind, value.unwrap_or(&Json::Null), out).map_err(json::at(&field.name))?;
+        let value = finder.get(&field.name).inspect(|_| used += 1);
+        cell(&field.kind, value.unwrap_or(Json::Null), out).map_err(json::at(&field.name))?;
     }
     match (is_open, used == all.properties().len()) {
-        (true, true) => cell(&Type::Json, &Json::Null, out),
+        (true, true) => cell(&Type::Json, Json::Null, out),
         (true, false) => {
             let is_other = |name: &str| named.binary_search_by(|it| (*it.name).cmp(name)).is_err();
-            let others = all.properties().filter(|(name, _)| is_other(name));
-            cell(
-                &Type::Json,
-                &Json::Object(others.map(|(name, value)| (name, value.clone())).collect()),
-                out,
-            )
+            out.written(|bytes| all.write_only(is_other, bytes)).ok_or_else(limits::undecodable)
         }
         (false, true) => Ok(()),
         (false, false) => Err("it has a property that the schema forbids".to_owned()),

@@ -266,13 +266,14 @@ impl Inclusion<'_> {
     fn typed(&mut self, name: &str, nodes: Change<&Node>) -> Result<(), String> {
         for [_, keyword, added, tightened] in BOUNDS.iter().filter(|it| it[0] == name) {
             let (written, read) = (&nodes.writer.plain[keyword], &nodes.reader.plain[keyword]);
+            let number = written.as_number().map_or("", |it| it.as_str());
             let holds = match *keyword {
                 _ if read.is_null() || *read == false || read == written => true,
-                "multipleOf" => is_multiple(written, read),
+                "multipleOf" => is_multiple(number, read),
                 _ if tightened.ends_with("INCREASED") => {
-                    order(read, written).is_some_and(|it| it.is_le())
+                    order(number, read).is_some_and(|it| it.is_ge())
                 }
-                _ => order(read, written).is_some_and(|it| it.is_ge()),
+                _ => order(number, read).is_some_and(|it| it.is_le()),
             };
             if !holds {
                 let code = if written.is_null() { added } else { tightened };

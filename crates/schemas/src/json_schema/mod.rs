@@ -17,7 +17,7 @@ mod validate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use kalda_json::Value;
+use kalda_json::{Decimal, Json, Value};
 
 use crate::{Form, json};
 pub(crate) use columns::read_cells;
@@ -123,30 +123,27 @@ fn names(list: &Value) -> impl Iterator<Item = &str> {
 }
 
 /// A text that equal values share: `1.0` is `1`, and the order of properties does not count.
-fn identity(value: &Value) -> String {
+fn identity(value: Json<'_>) -> String {
     match value {
-        Value::Array(all) => {
-            format!("[{}]", all.iter().map(identity).collect::<Vec<_>>().join(","))
-        }
-        Value::Object(all) => {
+        Json::Array(all) => format!("[{}]", Vec::from_iter(all.items().map(identity)).join(",")),
+        Json::Object(all) => {
             let mut all: Vec<_> =
-                all.iter().map(|(name, it)| format!("{name:?}:{}", identity(it))).collect();
+                all.properties().map(|(name, it)| format!("{name:?}:{}", identity(it))).collect();
             all.sort();
             format!("{{{}}}", all.join(","))
         }
-        Value::Number(number) => number.decimal().to_string(),
+        Json::Number(number) => number.decimal().to_string(),
         other => other.to_string(),
     }
 }
 
 /// Decides by the decimal digits, because 0.07 is no multiple of 0.01 in binary.
-fn is_multiple(number: &Value, divisor: &Value) -> bool {
-    let exact = || number.as_number()?.decimal().is_multiple_of(&divisor.as_number()?.decimal());
+fn is_multiple(number: &str, divisor: &Value) -> bool {
+    let exact = || Decimal::parse(number)?.is_multiple_of(&divisor.as_number()?.decimal());
     exact() == Some(true)
 }
 
-/// Compares numbers with all their digits.
-fn order(left: &Value, right: &Value) -> Option<std::cmp::Ordering> {
-    let (left, right) = (left.as_number()?, right.as_number()?);
-    Some(left.decimal().cmp(&right.decimal()))
+/// How a number compares with a limit, with all their digits.
+fn order(number: &str, limit: &Value) -> Option<std::cmp::Ordering> {
+    limit.as_number()?.decimal().order_of(number)
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use kalda_json::{Map, Value};
+use kalda_json::{Map, Tape, Value};
 
 use super::{ANYTHING, JsonSchema, NOTHING, Node, TYPES, identity};
 use crate::{Import, json, limits};
@@ -173,7 +173,8 @@ impl<'a> Parser<'a> {
             } else {
                 json::elements(value)
             };
-            let mut allowed: BTreeSet<_> = values.iter().map(identity).collect();
+            let mut allowed: BTreeSet<_> =
+                values.iter().map(|it| identity(Tape::from(it).root())).collect();
             allowed.retain(|it| node.allowed.as_ref().is_none_or(|before| before.contains(it)));
             node.allowed = Some(allowed);
         } else if let Some(is_valid) = is_valid(keyword, value) {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_json::Value;
+use kalda_json::Json;
 
 use super::merged::{ANY, ARRAY, BOOLEAN, INTEGER, NUMBER, OBJECT, STRING};
 use super::{ANYTHING, JsonSchema, NOTHING, Node, names};
@@ -60,7 +60,7 @@ impl JsonSchema {
         ];
         Slot {
             takes: kinds.iter().filter(|it| it.0 & types != 0).map(|it| it.1).collect(),
-            is_nullable: indexes.iter().all(|it| self.validate_at(*it, &Value::Null).is_ok()),
+            is_nullable: indexes.iter().all(|it| self.validate_at(*it, Json::Null).is_ok()),
             is_optional: false,
         }
     }

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use kalda_json::Tape;
+
 use super::{JsonSchema, NOTHING, Node, identity};
 use crate::comparison::Change;
 use crate::limits::Steps;
@@ -30,7 +32,12 @@ impl Twins {
         for (first, schema) in [(0, writer), (first_of_reader, reader)] {
             for (index, node) in schema.nodes.iter().enumerate() {
                 let (places, below): (Vec<_>, Vec<_>) = subschemas(node).into_iter().unzip();
-                let label = (index == NOTHING, identity(&node.plain), &node.allowed, places);
+                let label = (
+                    index == NOTHING,
+                    identity(Tape::from(&node.plain).root()),
+                    &node.allowed,
+                    places,
+                );
                 let next = numbers.len();
                 labels.push(*numbers.entry(label).or_insert(next));
                 children.push(below.into_iter().map(|it| first + it).collect::<Vec<_>>());

@@ -4,19 +4,20 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
+use std::fmt::Display;
 
-use kalda_json::{Map, Value};
+use kalda_json::{Array, Json, Object};
 
 use super::{JsonSchema, NOTHING, Node, identity, is_multiple, names, order};
 use crate::json;
 use crate::limits::{self, Steps};
 
 impl JsonSchema {
-    pub(crate) fn validate(&self, value: &Value) -> Result<(), String> {
+    pub(crate) fn validate(&self, value: Json<'_>) -> Result<(), String> {
         self.validate_at(self.root, value)
     }
 
-    pub(super) fn validate_at(&self, index: usize, value: &Value) -> Result<(), String> {
+    pub(super) fn validate_at(&self, index: usize, value: Json<'_>) -> Result<(), String> {
         match (Validator { schema: self, steps: Steps::default() }).check(index, value, 0) {
             Ok(_) => Ok(()),
             Err(Failure::Mismatch(why) | Failure::Limit(why)) => Err(why),
@@ -45,7 +46,7 @@ struct Validator<'a> {
 }
 
 impl Validator<'_> {
-    fn check(&mut self, index: usize, value: &Value, depth: usize) -> Result<Evaluated, Failure> {
+    fn check(&mut self, index: usize, value: Json<'_>, depth: usize) -> Result<Evaluated, Failure> {
         let node = &self.schema.nodes[index];
         self.steps
             .add(1 + node.weight + value.as_number().map_or(0, |it| it.as_str().len() / 32))?;
@@ -53,28 +54,29 @@ impl Validator<'_> {
         require(index != NOTHING, || "the schema does not allow it".to_owned())?;
         let is_of_type = !node.has("type") || node.types().any(|it| has_type(value, it));
         require(is_of_type, || {
-            json::expected(&node.types().collect::<Vec<_>>().join(" or "), value)
+            json::mismatch(&node.types().collect::<Vec<_>>().join(" or "), value)
         })?;
         if let Some(allowed) = &node.allowed {
             require(allowed.contains(&self.identity(value)?), || {
-                json::expected("a value of the enum", value)
+                json::mismatch("a value of the enum", value)
             })?;
         }
+        self.steps.add(value.as_object().map_or(0, |all| all.properties().len()))?;
         let mut seen = self.combinations(node, value, depth + 1)?;
         match value {
-            Value::Number(_) => number(node, value)?,
-            Value::String(text) => {
+            Json::Number(it) => number(node, it.as_str())?,
+            Json::String(text) => {
                 self.steps.add(text.len() / 256)?;
                 count(node, ["minLength", "maxLength"], text.chars().count())?;
                 if let Some(pattern) = node.plain["pattern"].as_str() {
                     let is_match =
                         self.schema.patterns()?.is_match(pattern, text, &mut self.steps)?;
-                    require(is_match, || json::expected(json::shortened(pattern), value))?;
+                    require(is_match, || json::mismatch(json::shortened(pattern), value))?;
                 }
             }
-            Value::Array(items) => self.array(node, items, &mut seen, depth + 1)?,
-            Value::Object(all) => self.object(node, all, &mut seen, depth + 1)?,
-            Value::Null | Value::Bool(_) => {}
+            Json::Array(items) => self.array(node, items, &mut seen, depth + 1)?,
+            Json::Object(all) => self.object(node, all, &mut seen, depth + 1)?,
+            Json::Null | Json::Bool(_) => {}
         }
         Ok(seen)
     }
@@ -83,7 +85,7 @@ impl Validator<'_> {
     fn attempt(
         &mut self,
         index: usize,
-        value: &Value,
+        value: Json<'_>,
         depth: usize,
     ) -> Result<Option<Evaluated>, Failure> {
         match self.check(index, value, depth) {
@@ -94,13 +96,13 @@ impl Validator<'_> {
 
     fn part(
         &mut self,
-        name: &str,
+        name: impl Display,
         index: usize,
-        value: &Value,
+        value: Json<'_>,
         depth: usize,
     ) -> Result<(), Failure> {
         match self.check(index, value, depth) {
-            Err(Failure::Mismatch(why)) => Err(Failure::Mismatch(json::at(name)(why))),
+            Err(Failure::Mismatch(why)) => Err(Failure::Mismatch(json::at(&name.to_string())(why))),
             other => other.map(drop),
         }
     }
@@ -109,12 +111,12 @@ impl Validator<'_> {
     fn combinations(
         &mut self,
         node: &Node,
-        value: &Value,
+        value: Json<'_>,
         depth: usize,
     ) -> Result<Evaluated, Failure> {
-        let mut seen = Vec::new();
-        let dependent =
-            node.map("dependentSchemas").iter().filter(|(name, _)| value.get(name).is_some());
+        let (mut seen, mut finder) = (Vec::new(), value.as_object().map(Object::finder));
+        let mut has = |name: &str| finder.as_mut().is_some_and(|it| it.get(name).is_some());
+        let dependent = node.map("dependentSchemas").iter().filter(|(name, _)| has(name));
         for index in
             node.list("$ref").iter().chain(node.list("allOf")).chain(dependent.map(|it| it.1))
         {
@@ -147,14 +149,14 @@ impl Validator<'_> {
     fn array(
         &mut self,
         node: &Node,
-        items: &[Value],
+        items: Array<'_>,
         seen: &mut Evaluated,
         depth: usize,
     ) -> Result<(), Failure> {
-        self.steps.add(items.len())?;
-        count(node, ["minItems", "maxItems"], items.len())?;
+        self.steps.add(items.items().len())?;
+        count(node, ["minItems", "maxItems"], items.items().len())?;
         let (before, mut contained, mut distinct) = (seen.len(), 0, BTreeSet::new());
-        for (at, item) in items.iter().enumerate() {
+        for (at, item) in items.items().enumerate() {
             let is_contained = match node.one("contains") {
                 Some(index) => self.attempt(index, item, depth)?.is_some(),
                 None => false,
@@ -165,7 +167,7 @@ impl Validator<'_> {
                 .filter(|_| !is_contained && seen[..before].binary_search(&at).is_err());
             let index = node.list("prefixItems").get(at).copied().or(node.one("items")).or(rest);
             if let Some(index) = index {
-                self.part(&at.to_string(), index, item, depth)?;
+                self.part(at, index, item, depth)?;
             }
             seen.extend((is_contained || index.is_some()).then_some(at));
             if node.plain["uniqueItems"] == true {
@@ -186,24 +188,24 @@ impl Validator<'_> {
     fn object(
         &mut self,
         node: &Node,
-        all: &Map,
+        all: Object<'_>,
         seen: &mut Evaluated,
         depth: usize,
     ) -> Result<(), Failure> {
-        self.steps.add(all.len())?;
-        count(node, ["minProperties", "maxProperties"], all.len())?;
-        let dependent = node.dependencies().filter(|(name, _)| all.contains_key(*name));
+        count(node, ["minProperties", "maxProperties"], all.properties().len())?;
+        let (mut conditions, mut required) = (all.finder(), all.finder());
+        let dependent = node.dependencies().filter(|(name, _)| conditions.get(name).is_some());
         for name in dependent.map(|it| it.1).chain([&node.plain["required"]]).flat_map(names) {
-            require(all.contains_key(name), || {
+            require(required.get(name).is_some(), || {
                 json::at(name)("the property is missing".to_owned())
             })?;
         }
-        let before = seen.len();
-        for (at, (name, value)) in all.iter().enumerate() {
+        let (before, mut schemas) = (seen.len(), Vec::new());
+        for (at, (name, value)) in all.properties().enumerate() {
             if let Some(index) = node.one("propertyNames") {
-                self.part(name, index, &name.as_str().into(), depth)?;
+                self.part(name, index, Json::String(name), depth)?;
             }
-            let mut schemas = Vec::from_iter(node.map("properties").get(name).copied());
+            schemas.extend(node.map("properties").get(name));
             for (pattern, index) in node.map("patternProperties") {
                 schemas.extend(
                     self.schema
@@ -218,7 +220,7 @@ impl Validator<'_> {
                     .filter(|_| seen[..before].binary_search(&at).is_err());
                 schemas.extend(node.one("additionalProperties").or(rest));
             }
-            for index in schemas {
+            for index in schemas.drain(..) {
                 self.part(name, index, value, depth)?;
                 seen.push(at);
             }
@@ -226,7 +228,7 @@ impl Validator<'_> {
         Ok(())
     }
 
-    fn identity(&mut self, value: &Value) -> Result<String, String> {
+    fn identity(&mut self, value: Json<'_>) -> Result<String, String> {
         let text = identity(value);
         self.steps.add(text.len() / 4)?;
         Ok(text)
@@ -237,18 +239,21 @@ fn require(holds: bool, why: impl FnOnce() -> String) -> Result<(), Failure> {
     if holds { Ok(()) } else { Err(Failure::Mismatch(why())) }
 }
 
-fn has_type(value: &Value, name: &str) -> bool {
+fn has_type(value: Json<'_>, name: &str) -> bool {
     match value {
-        Value::Null => name == "null",
-        Value::Bool(_) => name == "boolean",
-        Value::Number(it) => name == "number" || (name == "integer" && it.decimal().is_integer()),
-        Value::String(_) => name == "string",
-        Value::Array(_) => name == "array",
-        Value::Object(_) => name == "object",
+        Json::Null => name == "null",
+        Json::Bool(_) => name == "boolean",
+        Json::Number(it) => {
+            name == "number"
+                || (name == "integer" && (it.is_plain_integer() || it.decimal().is_integer()))
+        }
+        Json::String(_) => name == "string",
+        Json::Array(_) => name == "array",
+        Json::Object(_) => name == "object",
     }
 }
 
-fn number(node: &Node, value: &Value) -> Result<(), Failure> {
+fn number(node: &Node, value: &str) -> Result<(), Failure> {
     bound(node, "minimum", value, Ordering::is_ge)?;
     bound(node, "maximum", value, Ordering::is_le)?;
     bound(node, "exclusiveMinimum", value, Ordering::is_gt)?;
@@ -263,7 +268,7 @@ fn count(node: &Node, [least, most]: [&str; 2], count: usize) -> Result<(), Fail
     if !node.has(least) && !node.has(most) {
         return Ok(());
     }
-    let count = &Value::from(count as i64);
+    let count = &count.to_string();
     bound(node, least, count, Ordering::is_ge)?;
     bound(node, most, count, Ordering::is_le)
 }
@@ -271,7 +276,7 @@ fn count(node: &Node, [least, most]: [&str; 2], count: usize) -> Result<(), Fail
 fn bound(
     node: &Node,
     keyword: &str,
-    value: &Value,
+    value: &str,
     holds: fn(Ordering) -> bool,
 ) -> Result<(), Failure> {
     let limit = &node.plain[keyword];

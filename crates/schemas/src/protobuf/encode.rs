@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use kalda_json::{Json, Number, Object};
+use kalda_json::{Json, Object, Tape, Value};
+use smallvec::SmallVec;
 
 use super::Protobuf;
 use super::special::{self, Special};
@@ -16,11 +17,14 @@ use super::types::{Field, Kind, Message, Scalar, Types};
 use crate::limits::{self, Steps};
 use crate::{Style, json, time, varint};
 
+/// Most messages have no more fields, and so need no allocation.
+const USUAL_FIELDS: usize = 12;
+
 impl Protobuf {
     pub(crate) fn encode(
         &self,
         position: &[usize],
-        value: &Json<'_>,
+        value: Json<'_>,
         style: Style,
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
@@ -44,7 +48,7 @@ pub(super) fn plain(
     let (text, mut out) = (value.to_string(), Vec::new());
     Writer { types, style: None, steps: Steps::default(), out: &mut out }.message(
         index,
-        &json::borrow(&text)?,
+        json::borrow(&text)?.root(),
         0,
     )?;
     Ok(out)
@@ -63,13 +67,13 @@ impl Writer<'_> {
         Special::of(&self.types.messages[index].name, self.style?)
     }
 
-    fn message(&mut self, index: usize, value: &Json<'_>, depth: usize) -> Result<(), String> {
+    fn message(&mut self, index: usize, value: Json<'_>, depth: usize) -> Result<(), String> {
         limits::check_depth(depth)?;
         let message = &*self.types.messages[index];
         let wrong = || json::mismatch(&message.name, value);
         // What is no object of the message's fields can only be the standard form.
         let has_fields =
-            |all: &Object<'_>| all.properties().all(|(name, _)| message.named(name).is_some());
+            |all: Object<'_>| all.properties().all(|(name, _)| message.named(name).is_some());
         let standard = || {
             Special::of(&message.name, Style::Standard)
                 .filter(|_| !value.as_object().is_some_and(has_fields))
@@ -90,12 +94,14 @@ impl Writer<'_> {
             self.style = Some(Style::Readable);
             return written;
         }
-        let mut set = |number, value: &Json<'_>| {
+        let mut set = |number, value: Json<'_>| {
             self.field(message.numbered(number).ok_or_else(wrong)?, value, depth)
         };
         let time = match (special, value) {
             (Some(Special::Wrapper), _) => return set(1, value),
-            (Some(Special::Value), Json::Null) => return set(1, &0_i64.into()),
+            (Some(Special::Value), Json::Null) => {
+                return set(1, Tape::from(&Value::from(0)).root());
+            }
             (Some(Special::Value), Json::Number(_)) => return set(2, value),
             (Some(Special::Value), Json::String(_)) => return set(3, value),
             (Some(Special::Value), Json::Bool(_)) => return set(4, value),
@@ -103,37 +109,37 @@ impl Writer<'_> {
             (Some(Special::Value), Json::Array(_)) => return set(6, value),
             (_, Json::Object(all)) => return self.fields(message, all.properties(), depth),
             (Some(Special::FieldMask), Json::String(paths)) => {
-                let paths = paths
-                    .split_terminator(',')
-                    .map(|it| Json::String(special::snake_case(it).into()));
-                return set(1, &Json::Array(paths.collect()));
+                let paths = paths.split_terminator(',').map(special::snake_case);
+                return set(1, Tape::from(&paths.map(Value::String).collect()).root());
             }
             (Some(Special::Decimal), _) => {
                 let (digits, scale) = json::to_decimal(value)?;
-                set(1, &json::borrow(&json::bytes(&json::twos_complement(digits)))?)?;
-                return set(3, &i64::from(scale).into());
+                set(1, json::borrow(&json::bytes(&json::twos_complement(digits)))?.root())?;
+                return set(3, Tape::from(&Value::from(i64::from(scale))).root());
             }
             (Some(Special::Timestamp), Json::String(text)) => time::parse_timestamp(text),
             (Some(Special::Duration), Json::String(text)) => time::parse_duration(text),
             _ => None,
         };
-        (1..).zip(time.ok_or_else(wrong)?).try_for_each(|(number, part)| set(number, &part.into()))
+        (1..)
+            .zip(time.ok_or_else(wrong)?)
+            .try_for_each(|(number, part)| set(number, Tape::from(&Value::from(part)).root()))
     }
 
     fn any(
         &mut self,
         any: &Message,
         url: &str,
-        value: &Json<'_>,
+        value: Json<'_>,
         depth: usize,
     ) -> Result<(), String> {
         let unknown = || format!("@type: the schema lacks the message {}", json::shortened(url));
         let (index, has_value) = special::packed(self.types, url).ok_or_else(unknown)?;
         let [url_field, data_field] = &any.fields[..] else { return Err(unknown()) };
-        self.single(url_field, &url.into(), depth)?;
+        self.single(url_field, Json::String(url), depth)?;
         let (before, start) = (self.out.len(), self.tag(data_field, 2));
         if has_value {
-            self.message(index, value.get("value").unwrap_or(&Json::Null), depth + 1)?;
+            self.message(index, value.get("value").unwrap_or(Json::Null), depth + 1)?;
         } else {
             let all = value
                 .as_object()
@@ -153,13 +159,13 @@ impl Writer<'_> {
     fn fields<'v>(
         &mut self,
         message: &Message,
-        all: impl Iterator<Item = (&'v str, &'v Json<'v>)>,
+        all: impl Iterator<Item = (&'v str, Json<'v>)>,
         depth: usize,
     ) -> Result<(), String> {
         self.steps.add(1 + message.fields.len() / 32)?;
         let twice =
             |name: &str| json::at(name)("the field or its oneof has a value already".to_owned());
-        let (mut given, mut oneofs) = (Vec::with_capacity(all.size_hint().0), BTreeSet::new());
+        let (mut given, mut oneofs) = (SmallVec::<[_; USUAL_FIELDS]>::new(), BTreeSet::new());
         for (at, (name, value)) in all.enumerate() {
             // Most data has the order of its schema.
             let field = message
@@ -191,29 +197,31 @@ impl Writer<'_> {
         {
             return Err(format!("{}: the field is required", missing.name));
         }
-        given.into_iter().try_for_each(|(field, _, value)| {
+        given.iter().try_for_each(|&(field, _, value)| {
             self.field(field, value, depth).map_err(json::at(&field.name))
         })
     }
 
-    fn field(&mut self, field: &Field, value: &Json<'_>, depth: usize) -> Result<(), String> {
+    fn field(&mut self, field: &Field, value: Json<'_>, depth: usize) -> Result<(), String> {
         match (field.label, field.kind, value) {
             (_, Kind::Entry(index), Json::Object(all)) => {
                 let parts = &self.types.messages[index].fields;
                 for (key, value) in all.properties() {
                     let start = self.tag(field, 2);
-                    self.single(&parts[0], &key.into(), depth)?;
+                    self.single(&parts[0], Json::String(key), depth)?;
                     self.single(&parts[1], value, depth).map_err(json::at(key))?;
                     self.insert_size(start);
                 }
             }
-            (Label::Repeated, kind, Json::Array(all)) if field.is_packed && !all.is_empty() => {
+            (Label::Repeated, kind, Json::Array(all))
+                if field.is_packed && all.items().len() > 0 =>
+            {
                 let start = self.tag(field, 2);
-                all.iter().try_for_each(|it| self.bare(kind, it, depth))?;
+                all.items().try_for_each(|it| self.bare(kind, it, depth))?;
                 self.insert_size(start);
             }
             (Label::Repeated, _, Json::Array(all)) => {
-                for (at, value) in all.iter().enumerate() {
+                for (at, value) in all.items().enumerate() {
                     self.single(field, value, depth).map_err(|error| format!("{at}: {error}"))?;
                 }
             }
@@ -230,7 +238,7 @@ impl Writer<'_> {
 
     /// Returns where the tag ends.
     #[inline]
-    fn single(&mut self, field: &Field, value: &Json<'_>, depth: usize) -> Result<usize, String> {
+    fn single(&mut self, field: &Field, value: Json<'_>, depth: usize) -> Result<usize, String> {
         let wire_type = match field.kind {
             Kind::Message(_) if field.is_group => 3,
             Kind::Scalar(Scalar::Text | Scalar::Bytes)
@@ -252,7 +260,7 @@ impl Writer<'_> {
     }
 
     /// A value without tag and size.
-    fn bare(&mut self, kind: Kind, value: &Json<'_>, depth: usize) -> Result<(), String> {
+    fn bare(&mut self, kind: Kind, value: Json<'_>, depth: usize) -> Result<(), String> {
         let types = self.types;
         let wrong = || json::mismatch(types.name(kind), value);
         match (kind, value) {
@@ -275,7 +283,7 @@ impl Writer<'_> {
             }
             (Kind::Enum(index), Json::String(name)) => {
                 varint::write(
-                    *types.enums[index].numbers.get(&**name).ok_or_else(wrong)? as u64,
+                    *types.enums[index].numbers.get(name).ok_or_else(wrong)? as u64,
                     self.out,
                 );
             }
@@ -317,9 +325,10 @@ impl Writer<'_> {
 
 /// Numbers can be texts: the keys of maps are, and so are those of 64 bits.
 #[inline]
-fn bits(scalar: Scalar, value: &Json<'_>) -> Option<u64> {
+fn bits(scalar: Scalar, value: Json<'_>) -> Option<u64> {
     let integer = || value.to::<i64>().map(i128::from).or_else(|| json::to_exact(value)?.scaled(0));
-    let text = || value.as_str().or(value.as_number().map(Number::as_str));
+    let number = value.as_number();
+    let text = || value.as_str().or(number.as_ref().map(|it| it.as_str()));
     Some(match scalar {
         Scalar::Double => json::parse_float::<f64>(text()?)?.to_bits(),
         Scalar::Float => json::parse_float::<f32>(text()?)?.to_bits().into(),
@@ -330,7 +339,7 @@ fn bits(scalar: Scalar, value: &Json<'_>) -> Option<u64> {
         Scalar::SInt32 => varint::to_zigzag(i32::try_from(integer()?).ok()?.into()),
         Scalar::SInt64 => varint::to_zigzag(integer()?.try_into().ok()?),
         Scalar::Boolean => match value {
-            Json::Bool(flag) => (*flag).into(),
+            Json::Bool(flag) => flag.into(),
             _ => value.as_str()?.parse::<bool>().ok()?.into(),
         },
         Scalar::Text | Scalar::Bytes => return None,

@@ -7,7 +7,6 @@ use kalda_inspect::schemas::{Encoded, Schemas, Side, Style, Wanted, Writer};
 
 use crate::commands::schema_file::SchemaFile;
 use crate::connect::gather;
-use crate::csv_file::utf8;
 use crate::failure::{Failure, Outcome};
 use crate::options::Parsed;
 
@@ -72,7 +71,7 @@ impl Encoder {
             else {
                 continue;
             };
-            let json = utf8(data).map_or_else(|| str::from_utf8(data), Ok);
+            let json = kalda_json::utf8(data).map_or_else(|| str::from_utf8(data), Ok);
             let json = json.map_err(|error| format!("no JSON in UTF-8: {error}"));
             let encoded = json.and_then(|it| writer.encode(it, Style::Readable));
             let refused = |why| {

@@ -10,10 +10,8 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use kalda_client::{ConsumedRecord, Record};
 use kalda_inspect::schema_ids::Origin;
-use kalda_json::Json;
+use kalda_json::{Json, utf8};
 use serde_json::{Map, Value, json};
-
-use crate::csv_file::utf8;
 
 /// What a new copy of a topic needs.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -156,17 +154,14 @@ impl Entry {
     }
 
     pub(super) fn from_line(line: &[u8]) -> Result<Self, String> {
-        let line = kalda_json::borrow(utf8(line).ok_or("it is not JSON (no UTF-8)")?);
-        let line = line.map_err(|error| format!("it is not JSON ({error})"))?;
-        let header = |pair: &Json<'_>| {
-            let pair = pair.as_array()?;
-            Some((
-                pair.first()?.as_str()?.to_owned(),
-                from_json(pair.get(1).unwrap_or(&Json::Null))?,
-            ))
+        let tape = kalda_json::borrow(utf8(line).ok_or("it is not JSON (no UTF-8)")?);
+        let tape = tape.map_err(|error| format!("it is not JSON ({error})"))?;
+        let header = |pair: Json<'_>| {
+            let mut pair = pair.as_array()?.items();
+            Some((pair.next()?.as_str()?.to_owned(), from_json(pair.next().unwrap_or(Json::Null))?))
         };
-        let headers = |value: &Json<'_>| value.as_array()?.iter().map(header).collect();
-        let get = |name| (name, line.get(name));
+        let headers = |value: Json<'_>| value.as_array()?.items().map(header).collect();
+        let get = |name| (name, tape.root().get(name));
         let record = Record {
             topic: String::new(),
             partition: Some(field(get("partition"), Json::to)?),
@@ -191,7 +186,7 @@ fn write_json(bytes: Option<&[u8]>, line: &mut Vec<u8>) -> io::Result<()> {
 
 /// Bytes or null. The outer `None` is an invalid value.
 #[allow(clippy::option_option, reason = "null is a valid value")]
-fn from_json(value: &Json<'_>) -> Option<Option<Bytes>> {
+fn from_json(value: Json<'_>) -> Option<Option<Bytes>> {
     match value {
         Json::Null => Some(None),
         Json::String(text) => Some(Some(Bytes::copy_from_slice(text.as_bytes()))),
