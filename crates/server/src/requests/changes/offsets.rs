@@ -1,6 +1,6 @@
 //! The entries for offsets that a tool moves or deletes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_coordinator::FetchOffsets;
@@ -87,8 +87,18 @@ pub(crate) async fn note_deleted_group(cx: &RequestContext, group: &str, old: Of
     }
 }
 
-/// Notes that a group has lost the offsets `old`, unless there are none.
-pub(crate) async fn note_deleted_offsets(cx: &RequestContext, group: &str, old: Offsets) {
+/// Notes that a group has lost its offsets in these partitions, unless it had none. `old` are those before.
+pub(crate) async fn note_deleted_offsets(
+    cx: &RequestContext,
+    group: &str,
+    old: Option<Offsets>,
+    deleted: BTreeSet<(String, i32)>,
+) {
+    let Some(mut old) = old else {
+        let places = deleted.iter().map(|(topic, index)| format!("{topic}-{index}")).collect();
+        return note_deletion(cx, group, places).await;
+    };
+    old.retain(|place, _| deleted.contains(place));
     note_places(cx, &format!("deleted offsets of the group {group}"), lost(group, &old)).await;
 }
 

@@ -10,7 +10,7 @@ use crate::requests::dispatch::{Handle, RequestContext};
 impl Handle for OffsetDeleteRequest {
     async fn handle(self, cx: &RequestContext) -> OffsetDeleteResponse {
         let group = self.group_id.clone();
-        let old = offsets::committed(cx, &group).await.unwrap_or_default();
+        let old = offsets::committed(cx, &group).await;
         let asked = cx
             .broker
             .coordinators
@@ -21,9 +21,7 @@ impl Handle for OffsetDeleteRequest {
             let done = topic.partitions.iter().filter(|partition| partition.error_code == 0);
             done.map(|partition| (topic.name.clone(), partition.partition_index))
         });
-        let deleted = deleted.filter_map(|place| old.get(&place).map(|offset| (place, *offset)));
-        let deleted = deleted.collect();
-        offsets::note_deleted_offsets(cx, &group, deleted).await;
+        offsets::note_deleted_offsets(cx, &group, old, deleted.collect()).await;
         asked.unwrap_or_else(|error| OffsetDeleteResponse {
             error_code: error.code(),
             ..OffsetDeleteResponse::default()
