@@ -56,6 +56,13 @@ impl Rng for SeededRng {
     }
 }
 
+/// How many of `count` seeds or cases a test runs. Without optimisation each takes eight times as long, so the full level
+/// runs the rest.
+#[must_use]
+pub const fn affordable(count: u32) -> u32 {
+    if cfg!(debug_assertions) { count.div_ceil(8) } else { count }
+}
+
 /// The seeds that a simulation runs, from its environment variables:
 ///
 /// - `KALDA_SEEDS`: the number of seeds.

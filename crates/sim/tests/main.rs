@@ -14,12 +14,6 @@ fn number(name: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
 }
 
-/// How many of `count` fixed seeds run. Without optimisation a seed takes eight times as long, so the full level
-/// runs the rest.
-const fn affordable(count: usize) -> usize {
-    if cfg!(debug_assertions) { count.div_ceil(4) } else { count }
-}
-
 /// Prints the logs of the nodes if `KALDA_SIM_LOG` has a level.
 fn log_nodes() {
     if let Ok(level) = std::env::var("KALDA_SIM_LOG") {

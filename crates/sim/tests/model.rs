@@ -6,12 +6,13 @@
 
 use std::path::Path;
 
+use kalda_env::seeded::affordable;
 use kalda_sim::model::{Coverage, Script, play, play_without, reduce};
 
 use crate::{log_nodes, number};
 
 /// What every test run plays.
-const SEEDS: std::ops::Range<u64> = 1001..1005;
+const SEEDS: std::ops::Range<u64> = 1001..1001 + affordable(4) as u64;
 
 fn read(path: &Path) -> Script {
     std::fs::read_to_string(path).unwrap().parse().unwrap()
@@ -58,6 +59,7 @@ fn seeds_keep_all_promises() {
 
 /// A verb that is always skipped or refused would test nothing.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn each_verb_succeeds() {
     let mut sum = Coverage::default();
     for text in [

@@ -6,12 +6,13 @@
 //! makes them diskless in every third seed. `KALDA_SIM_ERASES=1` erases records.
 //! `KALDA_SIM_LOG=debug` prints the logs of the nodes.
 
+use kalda_env::seeded::affordable;
 use kalda_env::{Clock as _, SystemClock};
 use kalda_sim::{Counts, Options, Outcome, SEEDS_FOR_MOST, run};
 
-use crate::{affordable, log_nodes, number};
+use crate::{log_nodes, number};
 
-const SEEDS: u64 = affordable(SEEDS_FOR_MOST as usize) as u64;
+const SEEDS: u64 = affordable(SEEDS_FOR_MOST as u32) as u64;
 const SECONDS: u64 = 30;
 const REPLAY: &str = "cargo test --release -p kalda-sim --test all seeds::seeds -- --nocapture";
 
@@ -76,8 +77,9 @@ fn seeds() {
 
 /// The readers begin at offset 0 again and again, and a segment leaves the disks within seconds.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn tiered_topics_lose_nothing() {
-    for seed in [1, 9].into_iter().take(affordable(2)) {
+    for seed in [1, 9] {
         let options = Options {
             seed,
             seconds: 20,
@@ -93,6 +95,7 @@ fn tiered_topics_lose_nothing() {
 
 /// The brokers delete unused objects twice a second, while replicas move and crash.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn diskless_topics_lose_nothing() {
     let outcomes = (11..18).map(|seed| {
         watched(Options {
@@ -118,8 +121,9 @@ fn diskless_topics_lose_nothing() {
 
 /// No disk and no object has a record whose erasure was reported, and all other records stay.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn erased_records_are_gone_everywhere() {
-    for (seed, is_tiered) in [(3, true), (2, false)].into_iter().take(affordable(2)) {
+    for (seed, is_tiered) in [(3, true), (2, false)] {
         let options = Options {
             seed,
             seconds: 20,
@@ -158,7 +162,7 @@ fn slow_nodes_lose_nothing_and_delay_no_other() {
         return kalda_sim::run_slowness(seed, true);
     }
     let first = number("KALDA_SIM_FIRST_SEED").unwrap_or(1);
-    for seed in first..first + number("KALDA_SIM_SEEDS").unwrap_or(2) {
+    for seed in first..first + number("KALDA_SIM_SEEDS").unwrap_or(affordable(2).into()) {
         println!("KALDA_SIM_SEED={seed}");
         kalda_sim::run_slowness(seed, false);
     }

@@ -26,12 +26,14 @@ fn two_wrong_volumes_do_not_overrule_the_intact_one() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn followers_do_not_truncate_for_a_leader_of_another_history() {
     let cases = ["L,L,O 312", "O,L,L 132", "O,L,L 213"].map(|it| (it, Ending::Rejoined));
     expect(Layout::Combined, Outage::PowerCut, &cases);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn an_old_broker_does_not_lead_and_brokers_refuse_an_empty_controller() {
     let cases = [
         ("I,O,I,I 1234", Ending::Served),
@@ -42,6 +44,7 @@ fn an_old_broker_does_not_lead_and_brokers_refuse_an_empty_controller() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn an_intact_broker_overrules_a_controller_that_has_joined_two_empty_ones() {
     let cases = ["L,L,I,I,O,E 154326", "L,L,I,O,O,L 235164"].map(|it| (it, Ending::Rejoined));
     expect(Layout::Separate, Outage::Stop, &cases);

@@ -339,7 +339,7 @@ fn walk(seed: u64, steps: usize) {
 #[test]
 fn the_invariants_hold_after_random_events() {
     let seeds = std::env::var("KALDA_SEEDS").ok().and_then(|seeds| seeds.parse().ok());
-    for seed in 1..=seeds.unwrap_or(300) {
+    for seed in 1..=seeds.unwrap_or(kalda_env::seeded::affordable(300).into()) {
         walk(seed, 200);
     }
 }

@@ -80,7 +80,7 @@ async fn a_damaged_object_costs_no_data_file() {
     let (before, data, writer) = (scene.bucket.clone(), scene.objects(".parquet"), scene.writer());
     for end in ["v2.metadata.json", "list.avro", "open.avro", ".parquet"] {
         let (key, whole) = before.objects().into_iter().find(|it| it.0.ends_with(end)).unwrap();
-        for _ in 0..250 {
+        for _ in 0..kalda_env::seeded::affordable(250) {
             scene.copy(&before).await;
             // The schema in the header of an Avro file would get most of the damage.
             let (mut content, skipped) =

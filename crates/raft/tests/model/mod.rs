@@ -154,6 +154,7 @@ fn in_any_order_the_first_election_is_safe() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn in_any_order_committed_records_survive_two_more_elections() {
     check(Bounds { timeouts: 2, ..NOTHING });
 }
@@ -164,11 +165,13 @@ fn in_any_order_committed_records_survive_a_power_cut() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn in_any_order_slow_disks_and_late_messages_do_no_harm() {
     check(Bounds { timeouts: 1, crashes: 1, late: 1, disks: Pace::Slow, ..NOTHING });
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn in_any_order_delayed_responses_do_no_harm() {
     check(Bounds { timeouts: 1, late: 1, responses: Pace::Slow, ..NOTHING });
 }

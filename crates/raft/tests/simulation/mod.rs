@@ -10,10 +10,10 @@ mod names;
 mod oracle;
 
 use cluster::Cluster;
-use kalda_env::seeded::{Replay, Seeds};
+use kalda_env::seeded::{Replay, Seeds, affordable};
 use kalda_env::{Rng, SeededRng};
 
-const SEEDS: u64 = 2500;
+const SEEDS: u64 = affordable(2500) as u64;
 const REPLAY: &str = "cargo test -p kalda-raft --test all simulation::seeds -- --nocapture";
 
 fn run(seed: u64, is_verbose: bool) -> Cluster {

@@ -165,11 +165,13 @@ fn in_any_order_committed_records_survive_a_change_of_the_leader() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn in_any_order_committed_records_survive_a_change_of_the_isr() {
     check(Bounds { kinds: Kinds::OfTheIsr, ..FEW });
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn in_any_order_delayed_fetches_do_no_harm() {
     check(Bounds { writes: 0, fetches: Pace::Slow, last: Pace::Slow, ..FEW });
 }

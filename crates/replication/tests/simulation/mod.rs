@@ -11,9 +11,9 @@ mod faults;
 mod oracle;
 
 use cluster::Cluster;
-use kalda_env::seeded::{Replay, Seeds};
+use kalda_env::seeded::{Replay, Seeds, affordable};
 
-const SEEDS: u64 = 2000;
+const SEEDS: u64 = affordable(2000) as u64;
 const REPLAY: &str = "cargo test -p kalda-replication --test all simulation::seeds -- --nocapture";
 
 fn run(seed: u64, is_verbose: bool) -> Cluster {

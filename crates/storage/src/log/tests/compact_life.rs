@@ -146,7 +146,7 @@ fn latest(seen: &[Seen]) -> BTreeMap<String, (i64, String)> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: kalda_env::seeded::affordable(300), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn compaction_preserves_the_last_value_of_each_key(steps in prop::collection::vec(step(), 1..50)) {

@@ -17,7 +17,7 @@ fn cut() -> impl Strategy<Value = Cut> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: kalda_env::seeded::affordable(400), failure_persistence: None, ..ProptestConfig::default() })]
 
     /// Flushed records survive, the remaining records are a prefix of the appended ones, and the
     /// log is usable.

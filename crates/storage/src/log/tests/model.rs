@@ -195,7 +195,7 @@ impl Model {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: kalda_env::seeded::affordable(300), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn a_log_matches_the_model_after_any_operations(
