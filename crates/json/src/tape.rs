@@ -4,14 +4,16 @@
 //! tries a value several times.
 
 use std::borrow::Cow;
-use std::ops::Range;
 
 use indexmap::IndexMap;
+use indexmap::map::Entry;
 
-use crate::view::{INDEXED_FROM, Items, is_same};
 use crate::{Json, Value};
 
-/// One value, which takes one allocation unless its strings have escapes.
+/// In a smaller object, comparing all names is quicker than hashing one.
+const INDEXED_FROM: usize = 32;
+
+/// One value. It takes one allocation, and more only for strings with escapes and for large objects.
 #[derive(Clone, Debug)]
 pub struct Tape<'a>(pub(crate) Vec<Token<'a>>);
 
@@ -23,8 +25,24 @@ pub(crate) enum Token<'a> {
     String(Cow<'a, str>),
     /// The elements follow.
     Array(Extent),
-    /// The names and the values follow in turn. No name is repeated.
+    /// The names and the values follow in turn.
     Object(Extent),
+    /// The same for a large object, or one with repeated names.
+    Indexed(Box<Index<'a>>),
+    /// Stands for the first value of a repeated name, which took `width` tokens. The last one is `by` tokens ahead.
+    Replaced {
+        by: usize,
+        width: usize,
+    },
+    /// Stands for a repeated name. So many tokens belong to such properties.
+    Gap(usize),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Index<'a> {
+    extent: Extent,
+    /// How far the value of each name is from the token of the object.
+    pub(crate) distances: IndexMap<Cow<'a, str>, usize, ahash::RandomState>,
 }
 
 /// The size of an array or an object.
@@ -42,7 +60,7 @@ pub(crate) struct OpenObject {
     len: usize,
     /// One bit for each name so far. Most new names find their bit unset, and so need no comparison.
     bits: u64,
-    may_repeat: bool,
+    has_repeats: bool,
 }
 
 impl<'a> Tape<'a> {
@@ -67,14 +85,14 @@ impl<'a> Tape<'a> {
 
     #[inline]
     pub(crate) fn open_object(&mut self) -> OpenObject {
-        OpenObject { start: self.open(), len: 0, bits: 0, may_repeat: false }
+        OpenObject { start: self.open(), len: 0, bits: 0, has_repeats: false }
     }
 
     #[inline]
     pub(crate) fn push_name(&mut self, object: &mut OpenObject, name: Cow<'a, str>) {
         let bit = bit_of(&name);
-        if object.bits & bit != 0 && !object.may_repeat {
-            object.may_repeat = object.len >= INDEXED_FROM || self.has_name(object, &name);
+        if object.bits & bit != 0 && object.len < INDEXED_FROM {
+            object.has_repeats |= self.has_name(object, &name);
         }
         object.bits |= bit;
         object.len += 1;
@@ -83,8 +101,10 @@ impl<'a> Tape<'a> {
 
     #[inline]
     pub(crate) fn close_object(&mut self, object: &OpenObject) {
-        let len = if object.may_repeat { self.merge_names(object) } else { object.len };
-        self.0[object.start] = Token::Object(self.extent(object.start, len));
+        self.0[object.start] = match object.has_repeats || object.len >= INDEXED_FROM {
+            true => Token::Indexed(self.index(object.start).into()),
+            false => Token::Object(self.extent(object.start, object.len)),
+        };
     }
 
     #[inline]
@@ -93,59 +113,85 @@ impl<'a> Tape<'a> {
     }
 
     fn has_name(&self, object: &OpenObject, name: &str) -> bool {
-        let mut names = Items::of(&self.0[object.start + 1..], 2 * object.len).step_by(2);
-        names.any(|own| own.as_str().is_some_and(|own| is_same(own, name)))
+        let mut rest = &self.0[object.start + 1..];
+        while let [Token::String(own), value, ..] = rest {
+            if is_same(own, name) {
+                return true;
+            }
+            rest = &rest[1 + value.width()..];
+        }
+        false
     }
 
-    /// Gives a repeated name its first position and its last value. Returns the number of properties that are left.
+    /// Also gives a repeated name its first position and its last value. No token moves, because each level around it
+    /// could move it again.
     #[cold]
-    fn merge_names(&mut self, object: &OpenObject) -> usize {
-        let mut kept = IndexMap::<Option<&str>, Range<usize>, ahash::RandomState>::default();
-        let mut at = object.start + 1;
-        while at < self.0.len() {
-            let end = at + 1 + self.0[at + 1].width();
-            kept.insert(Json::first_of(&self.0[at..]).as_str(), at..end);
+    fn index(&mut self, start: usize) -> Index<'a> {
+        let (mut distances, mut at, mut gap) = (IndexMap::default(), start + 1, None);
+        while let [Token::String(name), value, ..] = &self.0[at..] {
+            let end = at + 1 + value.width();
+            match distances.entry(name.clone()) {
+                Entry::Vacant(new) => {
+                    new.insert(at + 1 - start);
+                    gap = None;
+                }
+                Entry::Occupied(known) => {
+                    let (first, gap) = (start + known.get(), *gap.get_or_insert(at));
+                    self.0[first] =
+                        Token::Replaced { by: at + 1 - first, width: self.0[first].width() };
+                    self.0[gap] = Token::Gap(end - gap);
+                }
+            }
             at = end;
         }
-        let len = kept.len();
-        if len < object.len {
-            let merged = Vec::from_iter(kept.into_values().flat_map(|at| &self.0[at]).cloned());
-            self.0.splice(object.start + 1.., merged);
-        }
-        len
+        Index { extent: self.extent(start, distances.len()), distances }
     }
 
     fn push_value(&mut self, value: &'a Value) {
-        let start = self.open();
-        self.0[start] = match value {
-            Value::Null => Token::Null,
-            Value::Bool(flag) => Token::Bool(*flag),
-            Value::Number(number) => Token::Number(number.as_str()),
-            Value::String(text) => Token::String(text.into()),
+        match value {
+            Value::Null => self.0.push(Token::Null),
+            Value::Bool(flag) => self.0.push(Token::Bool(*flag)),
+            Value::Number(number) => self.0.push(Token::Number(number.as_str())),
+            Value::String(text) => self.0.push(Token::String(text.into())),
             Value::Array(all) => {
+                let start = self.open();
                 all.iter().for_each(|item| self.push_value(item));
-                Token::Array(self.extent(start, all.len()))
+                self.close_array(start, all.len());
             }
             Value::Object(all) => {
+                let mut object = self.open_object();
                 for (name, value) in all {
-                    self.0.push(Token::String(name.into()));
+                    self.push_name(&mut object, name.into());
                     self.push_value(value);
                 }
-                Token::Object(self.extent(start, all.len()))
+                self.close_object(&object);
             }
-        };
+        }
     }
 }
 
 impl Token<'_> {
-    /// The number of tokens of the value that begins with this one.
-    #[inline]
-    pub(crate) fn width(&self) -> usize {
+    /// That of an array or an object.
+    #[inline(always)]
+    pub(crate) fn extent(&self) -> Extent {
         match self {
-            Self::Array(extent) | Self::Object(extent) => 1 + extent.tokens,
-            _ => 1,
+            Self::Array(extent) | Self::Object(extent) => *extent,
+            Self::Indexed(index) => index.extent,
+            _ => Extent::default(),
         }
     }
+
+    /// The number of tokens of the value that begins with this one.
+    #[inline(always)]
+    pub(crate) fn width(&self) -> usize {
+        if let Self::Replaced { width, .. } = self { *width } else { 1 + self.extent().tokens }
+    }
+}
+
+/// Names are short, so that a call of `memcmp` costs more than this loop.
+#[inline]
+pub(crate) fn is_same(one: &str, other: &str) -> bool {
+    one.len() == other.len() && one.bytes().zip(other.bytes()).all(|(own, theirs)| own == theirs)
 }
 
 #[inline]

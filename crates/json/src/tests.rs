@@ -146,7 +146,7 @@ fn document() -> impl Strategy<Value = String> {
             .prop_map(|(name, value)| format!("{name}:{value}"));
         prop_oneof![
             prop::collection::vec(inner, 0..4).prop_map(|all| format!("[{}]", all.join(","))),
-            prop::collection::vec(field, 0..4).prop_map(|all| format!("{{{}}}", all.join(", "))),
+            prop::collection::vec(field, 0..7).prop_map(|all| format!("{{{}}}", all.join(", "))),
         ]
     })
 }
@@ -215,6 +215,15 @@ fn a_repeated_name_counts_once_in_a_large_object() {
     }
 }
 
+/// Moving them at each level would cost the depth times the size.
+#[test]
+fn repeated_names_leave_the_tokens_where_they_are() {
+    let text = format!("{}[7]{}", r#"{"a":0,"a":"#.repeat(100), "}".repeat(100));
+    let tape = crate::borrow(&text).unwrap();
+    assert_eq!(tape.0.len(), 100 * 4 + 2);
+    assert_eq!(tape.root().to_string(), printed(&plain(&text).unwrap()));
+}
+
 #[test]
 fn the_sieve_rules_out_a_text_without_a_fitting_value() {
     let sieve = Sieve::of(&[Step::Field("a".to_owned())]).unwrap();
@@ -235,6 +244,11 @@ fn numbers_keep_their_text_and_their_place() {
 }
 
 proptest::proptest! {
+    #[test]
+    fn a_text_has_the_escapes_of_serde_json(text in r#"[\x00-\x20"\\/a\x7fä😀]{0,80}"#) {
+        assert_eq!(Json::String(&text).to_string(), serde_json::to_string(&text).unwrap());
+    }
+
     #[test]
     fn the_rounded_spelling_is_that_of_serde_json(
         text in r#"\[("[0-9e.ä-]{0,3}",)?-?(0|[1-9][0-9]{0,24})(\.[0-9]{1,24})?([eE][+-]?[0-9]{1,2})?\]"#

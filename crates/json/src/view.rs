@@ -1,15 +1,13 @@
 //! The values of a [`Tape`](crate::Tape). The methods have the names and meanings of those in `serde_json`.
 
+use std::collections::TryReserveError;
 use std::fmt;
 use std::str::FromStr;
 
-use indexmap::IndexMap;
+use jiter::JsonWriter;
 
-use crate::tape::Token;
+use crate::tape::{Token, is_same};
 use crate::{Number, Value};
-
-/// In a smaller object, comparing all names is quicker than hashing them.
-pub(crate) const INDEXED_FROM: usize = 32;
 
 /// Any JSON, with the texts of its input.
 #[derive(Clone, Copy, Debug)]
@@ -36,35 +34,41 @@ pub struct Array<'a>(&'a [Token<'a>]);
 #[derive(Clone, Copy, Debug)]
 pub struct Object<'a>(&'a [Token<'a>]);
 
-/// Looks up several properties of one object, each in constant time.
+/// Looks up several properties of one object.
 #[derive(Debug)]
 pub struct Finder<'a> {
     all: Object<'a>,
     /// Most data has the order of its schema, so the next property is tried first.
     rest: Properties<'a>,
-    index: Option<IndexMap<&'a str, Json<'a>, ahash::RandomState>>,
 }
 
-/// Values that follow each other on a tape.
-#[derive(Clone, Debug)]
-pub(crate) struct Items<'a> {
+/// What is left of an array or an object.
+#[derive(Clone, Copy, Debug)]
+struct Parts<'a> {
     tokens: &'a [Token<'a>],
     left: usize,
 }
 
-#[derive(Clone, Debug)]
-struct Properties<'a>(Items<'a>);
+struct Items<'a>(Parts<'a>);
+
+#[derive(Clone, Copy, Debug)]
+struct Properties<'a>(Parts<'a>);
+
+type Written = Result<(), TryReserveError>;
 
 impl<'a> Json<'a> {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn first_of(tokens: &'a [Token<'a>]) -> Self {
+        let tokens =
+            if let Token::Replaced { by, .. } = tokens[0] { &tokens[by..] } else { tokens };
         match &tokens[0] {
             Token::Null => Self::Null,
             Token::Bool(flag) => Self::Bool(*flag),
             Token::Number(digits) => Self::Number(Number(digits)),
             Token::String(text) => Self::String(text),
             Token::Array(_) => Self::Array(Array(tokens)),
-            Token::Object(_) => Self::Object(Object(tokens)),
+            Token::Object(_) | Token::Indexed(_) => Self::Object(Object(tokens)),
+            Token::Replaced { .. } | Token::Gap(_) => unreachable!("no value begins with these"),
         }
     }
 
@@ -110,23 +114,30 @@ impl<'a> Json<'a> {
         self.as_number()?.0.parse().ok()
     }
 
-    /// A property of an object. It looks at all names: use a [`Finder`] for many.
+    /// A property of an object.
     #[must_use]
     pub fn get(self, name: &str) -> Option<Self> {
         self.as_object()?.get(name)
     }
 
     /// Appends its text, without white space.
+    #[inline]
     pub fn write(self, out: &mut Vec<u8>) {
+        append(out, |writer| self.write_to(writer));
+    }
+
+    fn write_to(self, writer: &mut JsonWriter<'_>) -> Written {
         match self {
-            Self::Null => out.extend_from_slice(b"null"),
-            Self::Bool(flag) => out.extend_from_slice(if flag { b"true" } else { b"false" }),
-            Self::Number(number) => out.extend_from_slice(number.0.as_bytes()),
-            Self::String(text) => {
-                serde_json::to_writer(out, text).expect("a vector takes all bytes")
+            Self::Null => writer.write_null(),
+            Self::Bool(flag) => writer.write_bool(flag),
+            Self::Number(number) => writer.write_raw(number.0),
+            Self::String(text) => writer.write_str(text),
+            Self::Array(all) => {
+                writer.start_array()?;
+                all.items().try_for_each(|item| item.write_to(writer))?;
+                writer.end_array()
             }
-            Self::Array(all) => write_list(*b"[]", all.items(), out, Self::write),
-            Self::Object(all) => all.write_only(|_| true, out),
+            Self::Object(all) => write_object(all.properties(), writer),
         }
     }
 }
@@ -135,7 +146,7 @@ impl<'a> Array<'a> {
     /// The elements, in their order.
     #[inline]
     pub fn items(self) -> impl ExactSizeIterator<Item = Json<'a>> {
-        Items::inside(self.0)
+        Items(Parts::of(self.0))
     }
 }
 
@@ -143,121 +154,138 @@ impl<'a> Object<'a> {
     /// The names and the values.
     #[inline]
     pub fn properties(self) -> impl ExactSizeIterator<Item = (&'a str, Json<'a>)> {
-        Properties(Items::inside(self.0))
+        Properties::of(self.0)
     }
 
     /// Prepares to look up properties by their names.
     #[must_use]
     #[inline]
     pub fn finder(self) -> Finder<'a> {
-        Finder { all: self, rest: Properties(Items::inside(self.0)), index: None }
+        Finder { all: self, rest: Properties::of(self.0) }
     }
 
     /// Appends the text of an object with some of the properties.
     pub fn write_only(self, is_wanted: impl Fn(&str) -> bool, out: &mut Vec<u8>) {
         let wanted = self.properties().filter(|(name, _)| is_wanted(name));
-        write_list(*b"{}", wanted, out, |(name, value), out| {
-            Json::String(name).write(out);
-            out.push(b':');
-            value.write(out);
-        });
+        append(out, |writer| write_object(wanted, writer));
     }
 
-    #[inline]
-    fn get(self, name: &str) -> Option<Json<'a>> {
-        self.properties().find(|(own, _)| is_same(own, name)).map(|(_, value)| value)
-    }
-}
-
-impl<'a> Finder<'a> {
     /// The value of a property.
-    #[inline]
-    pub fn get(&mut self, name: &str) -> Option<Json<'a>> {
-        let mut rest = self.rest.clone();
-        match rest.next() {
-            Some((own, value)) if is_same(own, name) => {
-                self.rest = rest;
-                Some(value)
-            }
-            _ if self.all.properties().len() < INDEXED_FROM => self.all.get(name),
-            _ => {
-                self.index.get_or_insert_with(|| self.all.properties().collect()).get(name).copied()
+    #[must_use]
+    pub fn get(self, name: &str) -> Option<Json<'a>> {
+        if let Token::Indexed(index) = &self.0[0] {
+            return index.distances.get(name).map(|at| Json::first_of(&self.0[*at..]));
+        }
+        let mut rest = Properties::of(self.0);
+        loop {
+            let (own, value) = rest.next_tokens()?;
+            if is_same(own, name) {
+                return Some(Json::first_of(value));
             }
         }
     }
 }
 
-impl<'a> Items<'a> {
-    #[inline]
-    pub(crate) fn of(tokens: &'a [Token<'a>], left: usize) -> Self {
-        Self { tokens, left }
+impl<'a> Finder<'a> {
+    /// The value of a property.
+    #[inline(always)]
+    pub fn get(&mut self, name: &str) -> Option<Json<'a>> {
+        let mut rest = self.rest;
+        match rest.next_tokens() {
+            Some((own, value)) if is_same(own, name) => {
+                self.rest = rest;
+                Some(Json::first_of(value))
+            }
+            _ => self.all.get(name),
+        }
+    }
+}
+
+impl<'a> Parts<'a> {
+    /// Those of the array or the object with which `tokens` begin.
+    #[inline(always)]
+    fn of(tokens: &'a [Token<'a>]) -> Self {
+        Self { tokens: &tokens[1..], left: tokens[0].extent().len }
     }
 
-    /// The parts of the array or the object with which `tokens` begin.
-    #[inline]
-    fn inside(tokens: &'a [Token<'a>]) -> Self {
-        let left = match &tokens[0] {
-            Token::Array(extent) => extent.len,
-            Token::Object(extent) => 2 * extent.len,
-            _ => 0,
-        };
-        Self::of(&tokens[1..], left)
+    /// Passes one value, and returns the tokens that begin with it.
+    #[inline(always)]
+    fn pass(&mut self) -> &'a [Token<'a>] {
+        let tokens = self.tokens;
+        self.tokens = &tokens[tokens[0].width()..];
+        tokens
     }
 }
 
 impl<'a> Iterator for Items<'a> {
     type Item = Json<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Json<'a>> {
-        self.left = self.left.checked_sub(1)?;
-        let tokens = self.tokens;
-        self.tokens = &tokens[tokens[0].width()..];
-        Some(Json::first_of(tokens))
+        self.0.left = self.0.left.checked_sub(1)?;
+        Some(Json::first_of(self.0.pass()))
     }
 
+    #[inline]
     fn size_hint(&self) -> (usize, Option<usize>) {
-        (self.left, Some(self.left))
+        (self.0.left, Some(self.0.left))
     }
 }
 
 impl ExactSizeIterator for Items<'_> {}
 
+impl<'a> Properties<'a> {
+    #[inline(always)]
+    fn of(tokens: &'a [Token<'a>]) -> Self {
+        Self(Parts::of(tokens))
+    }
+
+    /// The next name, and the tokens that begin with its value.
+    #[inline(always)]
+    fn next_tokens(&mut self) -> Option<(&'a str, &'a [Token<'a>])> {
+        self.0.left = self.0.left.checked_sub(1)?;
+        if let Token::Gap(width) = self.0.tokens[0] {
+            self.0.tokens = &self.0.tokens[width..];
+        }
+        let Token::String(name) = self.0.tokens.split_off_first()? else { return None };
+        Some((name, self.0.pass()))
+    }
+}
+
 impl<'a> Iterator for Properties<'a> {
     type Item = (&'a str, Json<'a>);
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
-        Some((self.0.next()?.as_str()?, self.0.next()?))
+        let (name, value) = self.next_tokens()?;
+        Some((name, Json::first_of(value)))
     }
 
+    #[inline]
     fn size_hint(&self) -> (usize, Option<usize>) {
-        (self.0.left / 2, Some(self.0.left / 2))
+        (self.0.left, Some(self.0.left))
     }
 }
 
 impl ExactSizeIterator for Properties<'_> {}
 
-/// Names are short, so that a call of `memcmp` costs more than this loop.
 #[inline]
-pub(crate) fn is_same(one: &str, other: &str) -> bool {
-    one.len() == other.len() && one.bytes().zip(other.bytes()).all(|(own, theirs)| own == theirs)
+fn append(out: &mut Vec<u8>, write: impl FnOnce(&mut JsonWriter<'_>) -> Written) {
+    let mut writer = JsonWriter::new(out);
+    write(&mut writer).expect("without memory, any allocation ends the process");
+    writer.finish();
 }
 
-fn write_list<T>(
-    [open, close]: [u8; 2],
-    all: impl Iterator<Item = T>,
-    out: &mut Vec<u8>,
-    write: impl Fn(T, &mut Vec<u8>),
-) {
-    out.push(open);
-    for (at, item) in all.enumerate() {
-        if at > 0 {
-            out.push(b',');
-        }
-        write(item, out);
+fn write_object<'a>(
+    all: impl Iterator<Item = (&'a str, Json<'a>)>,
+    writer: &mut JsonWriter<'_>,
+) -> Written {
+    writer.start_object()?;
+    for (name, value) in all {
+        writer.write_key(name)?;
+        value.write_to(writer)?;
     }
-    out.push(close);
+    writer.end_object()
 }
 
 /// Without white space.

@@ -116,7 +116,6 @@ impl Writer<'_> {
     }
 
     fn record(&mut self, fields: &[Field], all: Object<'_>, depth: usize) -> Result<(), String> {
-        self.steps.add(all.properties().len() / 8)?;
         let (mut finder, mut used) = (all.finder(), 0);
         for field in fields {
             let written = match (finder.get(&field.name), &field.default) {

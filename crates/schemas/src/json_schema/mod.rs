@@ -25,6 +25,7 @@ pub(crate) use compatibility::compare;
 pub use infer::Sample;
 pub(crate) use parse::is_keyword;
 use patterns::Patterns;
+use validate::Demands;
 
 /// The indexes of the schemas `true` and `false`.
 const ANYTHING: usize = 0;
@@ -36,6 +37,8 @@ const TYPES: [&str; 7] = ["null", "boolean", "integer", "number", "string", "arr
 pub(crate) struct JsonSchema {
     document: Value,
     nodes: Vec<Node>,
+    /// One for each node.
+    demands: Vec<Demands>,
     root: usize,
     /// Compiled when they are first needed.
     patterns: OnceLock<Result<Patterns, String>>,

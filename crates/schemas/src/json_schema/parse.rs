@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use kalda_json::{Map, Tape, Value};
 
-use super::{ANYTHING, JsonSchema, NOTHING, Node, TYPES, identity};
+use super::{ANYTHING, Demands, JsonSchema, NOTHING, Node, TYPES, identity};
 use crate::{Import, json, limits};
 
 const SINGLE: &[&str] = &[
@@ -42,7 +42,8 @@ impl JsonSchema {
             parser.nodes[index].listed.push(("$ref", vec![target]));
         }
         let Parser { nodes, missing, flaw, .. } = parser;
-        Ok(Self { document, nodes, root, patterns: OnceLock::new(), missing, flaw })
+        let demands = nodes.iter().map(Demands::of).collect();
+        Ok(Self { document, nodes, demands, root, patterns: OnceLock::new(), missing, flaw })
     }
 }
 

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use kalda_json::{Array, Json, Object};
+use smallvec::SmallVec;
 
-use super::{JsonSchema, NOTHING, Node, identity, is_multiple, names, order};
+use super::{JsonSchema, NOTHING, Node, TYPES, identity, is_multiple, names, order};
 use crate::json;
 use crate::limits::{self, Steps};
 
@@ -40,6 +41,45 @@ impl From<String> for Failure {
 /// The positions of the properties or items that a schema has evaluated.
 type Evaluated = Vec<usize>;
 
+/// What the keywords of a subschema ask for. Most name only a type, so that a look at each keyword would cost more
+/// than the check.
+#[derive(Debug)]
+pub(super) struct Demands {
+    /// For each of [`TYPES`], whether it is allowed.
+    types: [bool; 7],
+    /// Whether it has a keyword such as `minimum` or `pattern`.
+    has_bounds: bool,
+    /// Whether other subschemas see the whole value.
+    combines: bool,
+}
+
+impl Demands {
+    pub(super) fn of(node: &Node) -> Self {
+        let mut keywords = node.plain.as_object().into_iter().flat_map(|all| all.keys());
+        Self {
+            types: TYPES.map(|name| !node.has("type") || node.types().any(|it| it == name)),
+            has_bounds: keywords.any(|it| !["type", "required", "default"].contains(&&**it)),
+            combines: ["$ref", "allOf", "anyOf", "oneOf", "not", "if", "dependentSchemas"]
+                .iter()
+                .any(|it| node.has(it)),
+        }
+    }
+
+    fn allows(&self, value: Json<'_>) -> bool {
+        let [null, boolean, integer, number, string, array, object] = self.types;
+        match value {
+            Json::Null => null,
+            Json::Bool(_) => boolean,
+            Json::Number(it) => {
+                number || (integer && (it.is_plain_integer() || it.decimal().is_integer()))
+            }
+            Json::String(_) => string,
+            Json::Array(_) => array,
+            Json::Object(_) => object,
+        }
+    }
+}
+
 struct Validator<'a> {
     schema: &'a JsonSchema,
     steps: Steps,
@@ -52,8 +92,8 @@ impl Validator<'_> {
             .add(1 + node.weight + value.as_number().map_or(0, |it| it.as_str().len() / 32))?;
         limits::check_depth(depth)?;
         require(index != NOTHING, || "the schema does not allow it".to_owned())?;
-        let is_of_type = !node.has("type") || node.types().any(|it| has_type(value, it));
-        require(is_of_type, || {
+        let demands = &self.schema.demands[index];
+        require(demands.allows(value), || {
             json::mismatch(&node.types().collect::<Vec<_>>().join(" or "), value)
         })?;
         if let Some(allowed) = &node.allowed {
@@ -61,9 +101,12 @@ impl Validator<'_> {
                 json::mismatch("a value of the enum", value)
             })?;
         }
-        self.steps.add(value.as_object().map_or(0, |all| all.properties().len()))?;
-        let mut seen = self.combinations(node, value, depth + 1)?;
+        let mut seen = match demands.combines {
+            true => self.combinations(node, value, depth + 1)?,
+            false => Vec::new(),
+        };
         match value {
+            Json::Number(_) | Json::String(_) if !demands.has_bounds => {}
             Json::Number(it) => number(node, it.as_str())?,
             Json::String(text) => {
                 self.steps.add(text.len() / 256)?;
@@ -74,8 +117,8 @@ impl Validator<'_> {
                     require(is_match, || json::mismatch(json::shortened(pattern), value))?;
                 }
             }
-            Json::Array(items) => self.array(node, items, &mut seen, depth + 1)?,
-            Json::Object(all) => self.object(node, all, &mut seen, depth + 1)?,
+            Json::Array(items) => self.array(index, items, &mut seen, depth + 1)?,
+            Json::Object(all) => self.object(index, all, &mut seen, depth + 1)?,
             Json::Null | Json::Bool(_) => {}
         }
         Ok(seen)
@@ -114,9 +157,9 @@ impl Validator<'_> {
         value: Json<'_>,
         depth: usize,
     ) -> Result<Evaluated, Failure> {
-        let (mut seen, mut finder) = (Vec::new(), value.as_object().map(Object::finder));
-        let mut has = |name: &str| finder.as_mut().is_some_and(|it| it.get(name).is_some());
-        let dependent = node.map("dependentSchemas").iter().filter(|(name, _)| has(name));
+        let mut seen = Vec::new();
+        let dependent =
+            node.map("dependentSchemas").iter().filter(|(name, _)| value.get(name).is_some());
         for index in
             node.list("$ref").iter().chain(node.list("allOf")).chain(dependent.map(|it| it.1))
         {
@@ -148,35 +191,41 @@ impl Validator<'_> {
 
     fn array(
         &mut self,
-        node: &Node,
+        index: usize,
         items: Array<'_>,
         seen: &mut Evaluated,
         depth: usize,
     ) -> Result<(), Failure> {
         self.steps.add(items.items().len())?;
-        count(node, ["minItems", "maxItems"], items.items().len())?;
+        let (node, has_bounds) = (&self.schema.nodes[index], self.schema.demands[index].has_bounds);
+        if has_bounds {
+            count(node, ["minItems", "maxItems"], items.items().len())?;
+        }
+        let is_unique = has_bounds && node.plain["uniqueItems"] == true;
+        let [contains, unevaluated, each] =
+            ["contains", "unevaluatedItems", "items"].map(|it| node.one(it));
+        let prefix = node.list("prefixItems");
         let (before, mut contained, mut distinct) = (seen.len(), 0, BTreeSet::new());
         for (at, item) in items.items().enumerate() {
-            let is_contained = match node.one("contains") {
+            let is_contained = match contains {
                 Some(index) => self.attempt(index, item, depth)?.is_some(),
                 None => false,
             };
             contained += usize::from(is_contained);
-            let rest = node
-                .one("unevaluatedItems")
-                .filter(|_| !is_contained && seen[..before].binary_search(&at).is_err());
-            let index = node.list("prefixItems").get(at).copied().or(node.one("items")).or(rest);
+            let rest =
+                unevaluated.filter(|_| !is_contained && seen[..before].binary_search(&at).is_err());
+            let index = prefix.get(at).copied().or(each).or(rest);
             if let Some(index) = index {
                 self.part(at, index, item, depth)?;
             }
             seen.extend((is_contained || index.is_some()).then_some(at));
-            if node.plain["uniqueItems"] == true {
+            if is_unique {
                 require(distinct.insert(self.identity(item)?), || {
                     format!("{at}: the item is not unique")
                 })?;
             }
         }
-        if node.has("contains") {
+        if contains.is_some() {
             require(contained > 0 || node.has("minContains"), || {
                 "no item fits `contains`".to_owned()
             })?;
@@ -187,38 +236,44 @@ impl Validator<'_> {
 
     fn object(
         &mut self,
-        node: &Node,
+        index: usize,
         all: Object<'_>,
         seen: &mut Evaluated,
         depth: usize,
     ) -> Result<(), Failure> {
-        count(node, ["minProperties", "maxProperties"], all.properties().len())?;
-        let (mut conditions, mut required) = (all.finder(), all.finder());
-        let dependent = node.dependencies().filter(|(name, _)| conditions.get(name).is_some());
+        self.steps.add(all.properties().len())?;
+        let node = &self.schema.nodes[index];
+        if self.schema.demands[index].has_bounds {
+            count(node, ["minProperties", "maxProperties"], all.properties().len())?;
+        }
+        let dependent = node.dependencies().filter(|(name, _)| all.get(name).is_some());
         for name in dependent.map(|it| it.1).chain([&node.plain["required"]]).flat_map(names) {
-            require(required.get(name).is_some(), || {
+            require(all.get(name).is_some(), || {
                 json::at(name)("the property is missing".to_owned())
             })?;
         }
-        let (before, mut schemas) = (seen.len(), Vec::new());
+        let [of_names, unevaluated, additional] =
+            ["propertyNames", "unevaluatedProperties", "additionalProperties"]
+                .map(|it| node.one(it));
+        let (named, patterns) = (node.map("properties"), node.map("patternProperties"));
+        let (before, mut schemas) = (seen.len(), SmallVec::<[usize; 2]>::new());
+        seen.reserve(all.properties().len());
         for (at, (name, value)) in all.properties().enumerate() {
-            if let Some(index) = node.one("propertyNames") {
+            if let Some(index) = of_names {
                 self.part(name, index, Json::String(name), depth)?;
             }
-            schemas.extend(node.map("properties").get(name));
-            for (pattern, index) in node.map("patternProperties") {
+            schemas.extend(named.get(name).copied());
+            for (pattern, index) in patterns {
                 schemas.extend(
                     self.schema
                         .patterns()?
                         .is_match(pattern, name, &mut self.steps)?
-                        .then_some(index),
+                        .then_some(*index),
                 );
             }
             if schemas.is_empty() {
-                let rest = node
-                    .one("unevaluatedProperties")
-                    .filter(|_| seen[..before].binary_search(&at).is_err());
-                schemas.extend(node.one("additionalProperties").or(rest));
+                let rest = unevaluated.filter(|_| seen[..before].binary_search(&at).is_err());
+                schemas.extend(additional.or(rest));
             }
             for index in schemas.drain(..) {
                 self.part(name, index, value, depth)?;
@@ -237,20 +292,6 @@ impl Validator<'_> {
 
 fn require(holds: bool, why: impl FnOnce() -> String) -> Result<(), Failure> {
     if holds { Ok(()) } else { Err(Failure::Mismatch(why())) }
-}
-
-fn has_type(value: Json<'_>, name: &str) -> bool {
-    match value {
-        Json::Null => name == "null",
-        Json::Bool(_) => name == "boolean",
-        Json::Number(it) => {
-            name == "number"
-                || (name == "integer" && (it.is_plain_integer() || it.decimal().is_integer()))
-        }
-        Json::String(_) => name == "string",
-        Json::Array(_) => name == "array",
-        Json::Object(_) => name == "object",
-    }
 }
 
 fn number(node: &Node, value: &str) -> Result<(), Failure> {

@@ -189,7 +189,7 @@ impl<'a> Envelope<'a> {
     fn of(record: &'a ConsumedRecord) -> Self {
         // The lossy conversion checks valid text more slowly.
         let text = |bytes: &'a [u8]| {
-            str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::from)
+            kalda_json::utf8(bytes).map_or_else(|| String::from_utf8_lossy(bytes), Cow::from)
         };
         let exact = |data: Option<&[u8]>, shown: &Option<Cow<'_, str>>| {
             data.filter(|_| matches!(shown, Some(Cow::Owned(_))))
