@@ -97,6 +97,7 @@ impl Quorum {
         match &mut self.role {
             Role::Leader(leading) if refusal.is_none() && leading.removing.is_none() => {
                 leading.removing = Some(PendingRemove { request: id, voter, since: at.now });
+                self.on_roll_call(at);
             }
             _ => {
                 let refusal = refusal.unwrap_or(Refusal::RequestTimedOut);

@@ -56,15 +56,22 @@ fn no_voter_is_added_to_silent_ones() {
 }
 
 #[test]
-fn a_roll_call_ends_the_waiting_fetches_of_voters_only() {
-    let mut one = leader();
-    for id in [2, 3, 7] {
-        let (replica, epoch, high_watermark) = (key(id), LeaderEpoch(1), Offset(3));
-        let waiting =
-            FetchRequest { replica, epoch, end: end(3, 1), high_watermark, wait_ms_max: 500 };
-        let effects = one.request(Request::Fetch(waiting));
-        assert_eq!(one.responses(&effects).len(), 0);
+fn a_roll_call_and_a_removal_end_the_waiting_fetches_of_voters_only() {
+    let calls: [fn(&mut One) -> Vec<Effect>; 2] = [
+        |one| one.input(Input::RollCall),
+        |one| one.request(Request::RemoveVoter { voter: key(3) }),
+    ];
+    for call in calls {
+        let mut one = leader();
+        for id in [2, 3, 7] {
+            let (replica, epoch, high_watermark) = (key(id), LeaderEpoch(1), Offset(3));
+            let waiting =
+                FetchRequest { replica, epoch, end: end(3, 1), high_watermark, wait_ms_max: 500 };
+            let effects = one.request(Request::Fetch(waiting));
+            assert_eq!(one.responses(&effects).len(), 0);
+        }
+        one.tick_at(one.now + 1);
+        let effects = call(&mut one);
+        assert_eq!(one.responses(&effects).len(), 2);
     }
-    let effects = one.input(Input::RollCall);
-    assert_eq!(one.responses(&effects).len(), 2);
 }
