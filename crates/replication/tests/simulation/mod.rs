@@ -13,7 +13,8 @@ mod oracle;
 use cluster::Cluster;
 use kalda_env::seeded::{Replay, Seeds, affordable};
 
-const SEEDS: u64 = affordable(2000) as u64;
+/// The rarest event needs about so many.
+const SEEDS: u32 = 2000;
 const REPLAY: &str = "cargo test -p kalda-replication --test all simulation::seeds -- --nocapture";
 
 fn run(seed: u64, is_verbose: bool) -> Cluster {
@@ -26,8 +27,8 @@ fn run(seed: u64, is_verbose: bool) -> Cluster {
 
 #[test]
 fn seeds() {
-    let Seeds { range, is_verbose } = Seeds::from_env(SEEDS);
-    let is_complete = range.end - range.start >= SEEDS;
+    let Seeds { range, is_verbose } = Seeds::from_env(affordable(SEEDS).into());
+    let is_complete = range.end - range.start >= SEEDS.into();
     let mut sum = oracle::Counts::default();
     for seed in range {
         sum.add(&run(seed, is_verbose).oracle.counts);
