@@ -23,7 +23,8 @@ def await_share(kalda, count: int) -> list[dict]:
     while time.monotonic() < deadline:
         status = json.loads(kalda("balance", "--json"))
         brokers = status["brokers"]
-        if len(brokers) == count and not status["moving"] and not status["waiting"] and all(it["before"] == it["after"] for it in brokers):
+        is_at_rest = not (status["moving"] or status["waiting"] or status["leftOut"])
+        if len(brokers) == count and is_at_rest and all(it["before"] == it["after"] for it in brokers):
             has = [it["before"] for it in brokers]
             sizes = [it["bytes"] + (it["replicas"] << 20) for it in has]
             if any(abs(size * count / sum(sizes) - 1) > 0.1 for size in sizes) or not all(it["leaders"] for it in has):

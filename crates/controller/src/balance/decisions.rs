@@ -167,7 +167,8 @@ impl Controller<'_> {
     }
 
     /// The brokers that take part: active, not drained and not cordoned.
-    pub(crate) fn balanced_brokers(&self) -> BTreeSet<BrokerId> {
+    #[must_use]
+    pub fn balanced_brokers(&self) -> BTreeSet<BrokerId> {
         let drained = self.deprioritized();
         let open =
             self.image.brokers.values().filter(|it| it.is_active() && it.has_uncordoned_dirs());

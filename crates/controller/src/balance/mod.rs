@@ -51,7 +51,7 @@ pub struct Balancer {
     loads: Loads,
     sampled_ms: Option<MonotonicMs>,
     /// The brokers for which the plan was made.
-    members: BTreeSet<BrokerId>,
+    pub members: BTreeSet<BrokerId>,
     /// Whether a move of the plan has begun. Such a plan is completed, not replaced.
     is_under_way: bool,
     /// When partitions were moved among these brokers.

@@ -34,3 +34,17 @@ fn a_returning_broker_gets_its_share_except_of_assigned_topics() {
     assert!((0..39).filter(|index| cluster.has_log(1, &format!("t-{index}"))).count() > 17);
     assert_eq!(in_sync(&cluster, 0, "assigned"), [1]);
 }
+
+#[test]
+fn a_broker_that_the_plan_lacks_is_named_or_waited_for() {
+    let mut cluster = Cluster::start(2, &[("balance.interval.ms", "100")]);
+    await_some("a plan", || status(&cluster)["waiting"].is_null().then_some(()));
+    assert_eq!(status(&cluster)["leftOut"], json!([]));
+
+    cluster.add_node();
+    let joined = status(&cluster);
+    assert!(joined["waiting"].is_string() || joined["brokers"][2]["id"] == 3, "{joined}");
+
+    cluster.stop_node(2);
+    await_some("the stopped broker", || (status(&cluster)["leftOut"] == json!([3])).then_some(()));
+}

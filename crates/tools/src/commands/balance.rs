@@ -66,6 +66,12 @@ fn text(status: &Value) -> String {
             mega(&status["plannedBytes"])
         ),
     }];
+    if !list(&status["leftOut"]).is_empty() {
+        parts.push(format!(
+            "Brokers that are left out, because they are starting, down, drained or cordoned: {}",
+            joined(&status["leftOut"])
+        ));
+    }
     if !brokers.is_empty() {
         let rows: Vec<_> = brokers.iter().map(effect).collect();
         parts.push(render(&["BROKER", "REPLICAS", "LEADERS", "DISK-MB", "TRAFFIC-MB/S"], &rows));

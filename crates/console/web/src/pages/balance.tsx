@@ -31,6 +31,8 @@ export interface Balance {
   plannedCount: number;
   plannedBytes: number;
   held: string[];
+  /** A controller of the release before does not say it. */
+  leftOut?: number[];
 }
 
 export const partitionName = (move: { topic: string; partition: number }) => `${move.topic}-${move.partition}`;
@@ -56,6 +58,7 @@ export function Plan({ balance }: { balance: Balance }) {
     <>
       <Card title="Balance">
         <p>{summary(balance)}</p>
+        {!!balance.leftOut?.length && <p>Brokers that are left out, because they are starting, down, drained or cordoned: {balance.leftOut.join(", ")}</p>}
         {balance.held.length > 0 && <p>Placed by a command, and left alone: {balance.held.join(", ")}</p>}
         {balance.brokers.length > 0 && (
           <Table

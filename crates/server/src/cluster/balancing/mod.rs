@@ -14,7 +14,6 @@ use kalda_metadata::BalanceNote;
 use kalda_model::BrokerId;
 use kalda_protocol::messages::broker_heartbeat::LoadReport;
 use parking_lot::Mutex;
-use serde_json::Value;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
@@ -31,8 +30,7 @@ pub(crate) struct Balancing {
     pub(crate) outgoing: Mutex<Option<LoadReport>>,
     /// The newest report of each broker, until the balancer takes it.
     pub(crate) incoming: Mutex<BTreeMap<BrokerId, LoadReport>>,
-    /// The plan as tools get it.
-    shown: Mutex<Option<Value>>,
+    shown: Mutex<Option<status::Shown>>,
 }
 
 /// Runs until the node stops.
