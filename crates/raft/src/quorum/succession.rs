@@ -105,7 +105,8 @@ impl Quorum {
             return MonotonicMs::NEVER;
         };
         let deadline = *deadline;
-        if at.now >= deadline {
+        // No candidate tells a node that has left the voters about the next epoch, so it has to ask.
+        if at.now >= deadline || unacked.is_empty() && !self.may_stand() {
             // It must not follow itself or vote again in its epoch, so it moves to the next one.
             if let Some(epoch) = self.election.epoch.0.checked_add(1) {
                 self.become_unattached(LeaderEpoch(epoch), at);

@@ -1,7 +1,7 @@
 //! A change of the voters must leave a majority that is alive.
 
 use kalda_model::{BrokerId, LeaderEpoch, Offset};
-use kalda_raft::quorum::{Effect, FetchRequest, Input, Refusal, Request, ResponseBody};
+use kalda_raft::quorum::{Effect, FetchRequest, Input, Refusal, Request, ResponseBody, RoleName};
 
 use super::one::{One, key, voters};
 use super::{end, fetch};
@@ -41,6 +41,23 @@ fn a_silent_voter_is_removed_when_the_others_have_fetched() {
     one.request(fetch(2, 1, end(3, 1)));
     one.tick_at(one.now + 1);
     assert_eq!(one.quorum.log().voters().len(), 2);
+}
+
+#[test]
+fn a_removed_leader_asks_for_its_successor_once_all_voters_know_its_resignation() {
+    let mut one = leader();
+    one.request(Request::RemoveVoter { voter: key(1) });
+    for offset in [3, 4] {
+        for id in [2, 3] {
+            one.request(fetch(id, 1, end(offset, 1)));
+        }
+        one.tick_at(one.now + 1);
+        one.flush();
+    }
+    one.respond(2, 1, Some(1), ResponseBody::Plain);
+    assert_eq!(one.quorum.role(), RoleName::Resigned, "voter 3 does not know it yet");
+    one.respond(3, 1, Some(1), ResponseBody::Plain);
+    assert!(matches!(one.take_sent()[..], [(_, _, Request::Fetch(_))]));
 }
 
 #[test]
