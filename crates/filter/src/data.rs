@@ -133,8 +133,9 @@ impl<'a> Data<'a> {
         let Form::Decoded(_) = self.form else {
             return self.test_text(is_of_number, |bytes| named.is_plain(bytes));
         };
-        let found = self.json().and_then(|json| kalda_json::parse(json).ok());
-        Ok(found.map(|found| named.is_decoded(&found, self.schema.as_deref().into_iter())))
+        Ok(self
+            .json()
+            .and_then(|json| named.is_decoded(json, self.schema.as_deref().into_iter()).ok()))
     }
 
     /// Tests the text that a user sees. `is_of_number` says that the test looks for a number.
@@ -142,9 +143,9 @@ impl<'a> Data<'a> {
         if let Form::Decoded(json) = &self.form {
             // A string has no quotation marks.
             let string =
-                json.starts_with('"').then(|| kalda_json::parse(self.json()?).ok()).flatten();
+                json.starts_with('"').then(|| kalda_json::borrow(self.json()?).ok()).flatten();
             return Ok(Some(test(
-                string.as_ref().and_then(|value| value.as_str()).unwrap_or(json).as_bytes(),
+                string.as_ref().and_then(|tape| tape.root().as_str()).unwrap_or(json).as_bytes(),
             )));
         }
         // Avro and Protobuf store their strings as they are.

@@ -122,7 +122,7 @@ impl Comparison {
             }
             (_, Wanted::Number(_), _) => return false,
             (_, Wanted::Text(wanted), Json::String(found)) => found.cmp(wanted),
-            (_, Wanted::Json(wanted), _) if *wanted == Value::from(found) => {
+            (_, Wanted::Json(wanted), _) if found == *wanted => {
                 return self == Self::Equals;
             }
             _ => return self == Self::Differs,

@@ -1,6 +1,8 @@
 //! When a record has the key that a user names. Terms, searches by key, erasures and tables all decide it here.
 
-use kalda_json::Value;
+use std::cell::LazyCell;
+
+use kalda_json::{Tape, Value};
 use kalda_schemas::{Framed, Schema, Style};
 
 use crate::java;
@@ -10,8 +12,8 @@ use crate::java;
 pub struct Named {
     /// `None` if the user has given bytes.
     text: Option<String>,
-    /// The JSON that it may stand for. `42` is a number or a string.
-    values: Vec<Value>,
+    /// The JSON that it may stand for. `42` is a number or a string. Each value has its text beside it.
+    values: Vec<(Value, String)>,
 }
 
 impl Named {
@@ -22,13 +24,21 @@ impl Named {
         if !values.iter().any(Value::is_string) {
             values.push(text.into());
         }
-        Self { text: Some(text.to_owned()), values }
+        Self::with(Some(text.to_owned()), values)
     }
 
     /// What some bytes decode to, if they have a schema.
     #[must_use]
-    pub fn of_decoded(value: Option<Value>) -> Self {
-        Self { text: None, values: Vec::from_iter(value) }
+    pub fn of_decoded(json: Option<&str>) -> Self {
+        Self::with(None, Vec::from_iter(json.and_then(|json| kalda_json::parse(json).ok())))
+    }
+
+    fn with(text: Option<String>, values: Vec<Value>) -> Self {
+        let with_text = |value: Value| {
+            let json = value.to_string();
+            (value, json)
+        };
+        Self { text, values: values.into_iter().map(with_text).collect() }
     }
 
     /// As the user has typed it.
@@ -38,15 +48,20 @@ impl Named {
     }
 
     /// The JSON that it may stand for.
+    pub fn values(&self) -> impl Iterator<Item = &str> {
+        self.values.iter().map(|(_, json)| json.as_str())
+    }
+
+    /// Whether it stands for any JSON. Bytes without a known schema do not.
     #[must_use]
-    pub fn values(&self) -> &[Value] {
-        &self.values
+    pub fn is_json(&self) -> bool {
+        !self.values.is_empty()
     }
 
     /// Whether it is JSON with several parts, which has endless spellings.
     #[must_use]
     pub fn is_structured(&self) -> bool {
-        self.values.iter().any(|value| value.is_object() || value.is_array())
+        self.values.iter().any(|(value, _)| value.is_object() || value.is_array())
     }
 
     /// Whether bytes without a schema are this: as text, as JSON in any spacing, or as one of Java's numbers.
@@ -55,55 +70,66 @@ impl Named {
         let Some(text) = self.text() else { return false };
         let may_be_json = bytes.starts_with(b"\"") || self.is_structured();
         bytes == text.as_bytes()
-            || may_be_json && plain_json(bytes).is_some_and(|json| self.values.contains(&json))
+            || may_be_json && plain_json(bytes).is_some_and(|json| self.has(&json))
             || java::number(bytes).is_some_and(|digits| digits == text)
     }
 
     /// Whether decoded data is this. It is if one of the schemas writes both alike, which fills in defaults.
+    ///
+    /// # Errors
+    /// The data exceeds a limit of the JSON parser.
     pub fn is_decoded<'a>(
         &self,
-        found: &Value,
+        found: &str,
         mut schemas: impl Iterator<Item = &'a Schema>,
-    ) -> bool {
-        let is_alike = |value: &Value, schema: &Schema| {
+    ) -> Result<bool, String> {
+        let tape = kalda_json::borrow(found).map_err(|error| error.to_string())?;
+        let is_alike = |value: &str, schema: &Schema| {
             encode(schema, &[0], value).is_ok_and(|data| encode(schema, &[0], found) == Ok(data))
         };
-        self.values.contains(found)
-            || schemas.any(|schema| self.values.iter().any(|value| is_alike(value, schema)))
+        Ok(self.has(&tape)
+            || schemas.any(|schema| self.values().any(|value| is_alike(value, schema))))
+    }
+
+    fn has(&self, found: &Tape<'_>) -> bool {
+        self.values.iter().any(|(value, _)| found.root() == *value)
     }
 }
 
 /// What a user sees of a key without a schema, as JSON in one spelling. `None` for other text and bytes.
 #[must_use]
 pub fn shown_json(key: &[u8]) -> Option<String> {
-    java::number(key).or_else(|| plain_json(key).map(sorted))
+    java::number(key).or_else(|| String::from_utf8(sorted(&plain_json(key)?)).ok())
 }
 
 /// The one spelling that stands for all those of a JSON object or array. `None` for other keys.
 #[must_use]
 pub fn standard_spelling(key: &[u8]) -> Option<Vec<u8>> {
-    plain_json(key).filter(|json| json.as_str().is_none()).map(|json| sorted(json).into_bytes())
+    plain_json(key).filter(|json| json.root().as_str().is_none()).as_ref().map(sorted)
 }
 
-fn sorted(mut json: Value) -> String {
-    json.sort_all_objects();
-    json.to_string()
+fn sorted(json: &Tape<'_>) -> Vec<u8> {
+    let mut text = Vec::new();
+    json.root().write_sorted(&mut text);
+    text
 }
 
 /// A string, an array or an object.
-fn plain_json(bytes: &[u8]) -> Option<Value> {
+fn plain_json(bytes: &[u8]) -> Option<Tape<'_>> {
     let is_compound = matches!(bytes.trim_ascii_start().first(), Some(b'"' | b'[' | b'{'));
-    kalda_json::parse(str::from_utf8(bytes).ok().filter(|_| is_compound)?).ok()
+    kalda_json::borrow(kalda_json::utf8(bytes).filter(|_| is_compound)?).ok()
 }
 
 /// The data of a key in each version of its subject, or why a version does not take it.
-pub fn in_versions(value: &Value, versions: &[&Schema]) -> Vec<Result<Vec<u8>, String>> {
+#[must_use]
+pub fn in_versions(json: &str, versions: &[&Schema]) -> Vec<Result<Vec<u8>, String>> {
     // An older version lacks the fields that a later one has added with a default.
-    let shorter =
-        Vec::from_iter(versions.iter().filter_map(|schema| without_defaults(schema, value)));
+    let shorter = LazyCell::new(|| {
+        Vec::from_iter(versions.iter().filter_map(|schema| without_defaults(schema, json)))
+    });
     let in_version = |schema: &&Schema| {
-        let older = || shorter.iter().find_map(|value| encode(schema, &[0], value).ok());
-        encode(schema, &[0], value).or_else(|why| older().ok_or(why))
+        let older = || shorter.iter().find_map(|json| encode(schema, &[0], json).ok());
+        encode(schema, &[0], json).or_else(|why| older().ok_or(why))
     };
     versions.iter().map(in_version).collect()
 }
@@ -111,29 +137,35 @@ pub fn in_versions(value: &Value, versions: &[&Schema]) -> Vec<Result<Vec<u8>, S
 /// The data without its schema id. `position` selects a message of Protobuf.
 ///
 /// # Errors
-/// The value does not fit.
-pub fn encode(schema: &Schema, position: &[usize], value: &Value) -> Result<Vec<u8>, String> {
+/// The JSON does not fit.
+pub fn encode(schema: &Schema, position: &[usize], json: &str) -> Result<Vec<u8>, String> {
     let mut data = Vec::new();
-    schema.encode_at(position, &value.to_string(), Style::Readable, &mut data).map(|()| data)
+    schema.encode_at(position, json, Style::Readable, &mut data).map(|()| data)
 }
 
 /// The reverse of [`encode`].
 ///
 /// # Errors
 /// The data does not fit.
-pub fn decode(schema: &Schema, Framed { position, data, .. }: Framed<'_>) -> Result<Value, String> {
-    let json = schema.decode(position, data, Style::Readable)?;
-    kalda_json::parse(&json).map_err(|error| error.to_string())
+pub fn decode(
+    schema: &Schema,
+    Framed { position, data, .. }: Framed<'_>,
+) -> Result<String, String> {
+    schema.decode(position, data, Style::Readable)
 }
 
 /// An object without the fields that the schema would write alike if they were left out.
-fn without_defaults(schema: &Schema, value: &Value) -> Option<Value> {
-    let (fields, whole) = (value.as_object()?, encode(schema, &[0], value).ok()?);
-    let mut needed = fields.clone();
-    needed.retain(|name, _| {
-        let mut others = fields.clone();
-        others.shift_remove(name);
-        encode(schema, &[0], &others.into()).as_ref() != Ok(&whole)
-    });
-    Some(needed.into())
+fn without_defaults(schema: &Schema, json: &str) -> Option<String> {
+    let tape = kalda_json::borrow(json).ok()?;
+    let (fields, whole) = (tape.root().as_object()?, encode(schema, &[0], json).ok()?);
+    let only = |is_wanted: &dyn Fn(&str) -> bool| {
+        let mut text = Vec::new();
+        fields.write_only(is_wanted, &mut text);
+        String::from_utf8(text).ok()
+    };
+    only(&|name| {
+        let data =
+            only(&|other| other != name).and_then(|others| encode(schema, &[0], &others).ok());
+        data.as_ref() != Some(&whole)
+    })
 }

@@ -58,13 +58,13 @@ impl KeySchema {
     /// The JSON of a key in each version of its type.
     fn in_other_versions(&self, key: Framed<'_>, versions: &[Self]) -> Vec<String> {
         let is_first_message = self.schema.later_message(key.position, key.data).is_none();
-        let Some(value) = named::decode(&self.schema, key).ok().filter(|_| is_first_message) else {
+        let Some(json) = named::decode(&self.schema, key).ok().filter(|_| is_first_message) else {
             return Vec::new();
         };
         let versions =
             Vec::from_iter(versions.iter().filter(|version| version.other_type == self.other_type));
         let schemas = Vec::from_iter(versions.iter().map(|version| &*version.schema));
-        let encoded = versions.iter().zip(named::in_versions(&value, &schemas));
+        let encoded = versions.iter().zip(named::in_versions(&json, &schemas));
         encoded.filter_map(|(version, data)| version.json(None, &data.ok()?)).collect()
     }
 }

@@ -126,7 +126,7 @@ impl Meaning {
         match key {
             Key::Text(text) => meaning.add_text(text),
             Key::Bytes(bytes) => {
-                meaning.key = Named::of_decoded(meaning.decode_with_version(bytes))
+                meaning.key = Named::of_decoded(meaning.decode_with_version(bytes).as_deref())
             }
         }
         meaning.add_encodings();
@@ -140,14 +140,14 @@ impl Meaning {
     /// Whether the topic can have the key in other bytes than the given ones.
     #[must_use]
     pub fn has_spellings(&self) -> bool {
-        likely_id(&self.given).is_some() || !self.key.values().is_empty()
+        likely_id(&self.given).is_some() || self.key.is_json()
     }
 
     /// Whether only records can show all spellings, whatever other keys the topic has.
     #[must_use]
     pub fn needs_records(&self) -> bool {
         likely_id(&self.given).is_some()
-            || !self.key.values().is_empty() && !self.versions.is_empty()
+            || self.key.is_json() && !self.versions.is_empty()
             || self.needs_all_keys()
     }
 
@@ -273,8 +273,9 @@ impl Meaning {
 
     fn add_text(&mut self, text: &str) {
         self.key = Named::of_text(text);
-        if self.key.values().contains(&text.into()) {
-            self.add(Value::from(text).to_string().into(), Chance::With(Form::Quoted));
+        let quoted = Value::from(text).to_string();
+        if self.key.values().any(|json| json == quoted) {
+            self.add(quoted.into(), Chance::With(Form::Quoted));
         }
         // By this one, tables find the spellings that the log has lost.
         if let Some(bytes) = standard_spelling(text.as_bytes()) {
@@ -312,7 +313,7 @@ impl Meaning {
         all.into_iter().for_each(|(bytes, chance)| self.add(bytes, chance));
     }
 
-    fn decode_with_version(&self, key: &[u8]) -> Option<Value> {
+    fn decode_with_version(&self, key: &[u8]) -> Option<String> {
         decode(self.versions.get(&id_of(key)?)?, Framed::read(key, None)?).ok()
     }
 
@@ -327,10 +328,10 @@ impl Meaning {
     fn compare(&self, framed: Framed<'_>) -> Result<bool, String> {
         let own = self.named[&framed.id].as_ref().map_err(ToString::to_string)?;
         let found = decode(own, framed)?;
-        if self.key.values().is_empty() {
+        if !self.key.is_json() {
             return Err("the given key has no known schema".to_owned());
         }
-        Ok(self.key.is_decoded(&found, self.versions.values().chain([own]).map(|schema| &**schema)))
+        self.key.is_decoded(&found, self.versions.values().chain([own]).map(|schema| &**schema))
     }
 }
 

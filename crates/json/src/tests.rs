@@ -203,6 +203,24 @@ proptest! {
     }
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 2_000, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_tape_sorts_and_compares_like_a_tree(text in document(), other in document()) {
+        if let Some((tape, tree)) = crate::borrow(&text).ok().zip(plain(&text).ok()) {
+            let (mut sorted, mut written) = (tree.clone(), Vec::new());
+            sorted.sort_all_objects();
+            tape.root().write_sorted(&mut written);
+            prop_assert_eq!(String::from_utf8(written).unwrap(), printed(&sorted));
+            let similar = [("1.0", "1"), ("1.0", "2"), ("\"b\"", "\"d\""), ("1,", "")].map(|(old, new)| text.replacen(old, new, 1));
+            for other in similar.iter().chain([&other]).filter_map(|it| plain(it).ok()).chain([sorted]) {
+                prop_assert_eq!(tape.root() == other, tree == other);
+            }
+        }
+    }
+}
+
 #[test]
 fn a_repeated_name_counts_once_in_a_large_object() {
     let properties = Vec::from_iter((0..100).map(|at| format!(r#""n{}":[{at}]"#, at % 70)));

@@ -126,18 +126,31 @@ impl<'a> Json<'a> {
         append(out, |writer| self.write_to(writer));
     }
 
+    /// The same with the properties sorted by their names, at all levels.
+    pub fn write_sorted(self, out: &mut Vec<u8>) {
+        append(out, |writer| self.write_sorted_to(writer));
+    }
+
+    fn write_sorted_to(self, writer: &mut JsonWriter<'_>) -> Written {
+        match self {
+            Self::Array(all) => write_array(all, writer, Self::write_sorted_to),
+            Self::Object(all) => {
+                let mut sorted = Vec::from_iter(all.properties());
+                sorted.sort_unstable_by_key(|(name, _)| *name);
+                write_object(sorted.into_iter(), writer, Self::write_sorted_to)
+            }
+            _ => self.write_to(writer),
+        }
+    }
+
     fn write_to(self, writer: &mut JsonWriter<'_>) -> Written {
         match self {
             Self::Null => writer.write_null(),
             Self::Bool(flag) => writer.write_bool(flag),
             Self::Number(number) => writer.write_raw(number.0),
             Self::String(text) => writer.write_str(text),
-            Self::Array(all) => {
-                writer.start_array()?;
-                all.items().try_for_each(|item| item.write_to(writer))?;
-                writer.end_array()
-            }
-            Self::Object(all) => write_object(all.properties(), writer),
+            Self::Array(all) => write_array(all, writer, Self::write_to),
+            Self::Object(all) => write_object(all.properties(), writer, Self::write_to),
         }
     }
 }
@@ -167,7 +180,7 @@ impl<'a> Object<'a> {
     /// Appends the text of an object with some of the properties.
     pub fn write_only(self, is_wanted: impl Fn(&str) -> bool, out: &mut Vec<u8>) {
         let wanted = self.properties().filter(|(name, _)| is_wanted(name));
-        append(out, |writer| write_object(wanted, writer));
+        append(out, |writer| write_object(wanted, writer, Json::write_to));
     }
 
     /// The value of a property.
@@ -276,14 +289,25 @@ fn append(out: &mut Vec<u8>, write: impl FnOnce(&mut JsonWriter<'_>) -> Written)
     writer.finish();
 }
 
+fn write_array<'a>(
+    all: Array<'a>,
+    writer: &mut JsonWriter<'_>,
+    write_item: impl Fn(Json<'a>, &mut JsonWriter<'_>) -> Written,
+) -> Written {
+    writer.start_array()?;
+    all.items().try_for_each(|item| write_item(item, writer))?;
+    writer.end_array()
+}
+
 fn write_object<'a>(
     all: impl Iterator<Item = (&'a str, Json<'a>)>,
     writer: &mut JsonWriter<'_>,
+    write_value: impl Fn(Json<'a>, &mut JsonWriter<'_>) -> Written,
 ) -> Written {
     writer.start_object()?;
     for (name, value) in all {
         writer.write_key(name)?;
-        value.write_to(writer)?;
+        write_value(value, writer)?;
     }
     writer.end_object()
 }
@@ -294,6 +318,29 @@ impl fmt::Display for Json<'_> {
         let mut text = Vec::new();
         self.write(&mut text);
         f.write_str(str::from_utf8(&text).map_err(|_| fmt::Error)?)
+    }
+}
+
+/// As between two [`Value`]s.
+impl PartialEq<Value> for Json<'_> {
+    fn eq(&self, other: &Value) -> bool {
+        match (*self, other) {
+            (Self::Null, Value::Null) => true,
+            (Self::Bool(own), Value::Bool(other)) => own == *other,
+            (Self::Number(own), Value::Number(other)) => own == Number(other.as_str()),
+            (Self::String(own), Value::String(other)) => own == other,
+            (Self::Array(own), Value::Array(other)) => {
+                own.items().len() == other.len()
+                    && own.items().zip(other).all(|(own, other)| own == *other)
+            }
+            (Self::Object(own), Value::Object(other)) => {
+                own.properties().len() == other.len()
+                    && own
+                        .properties()
+                        .all(|(name, own)| other.get(name).is_some_and(|it| own == *it))
+            }
+            _ => false,
+        }
     }
 }
 

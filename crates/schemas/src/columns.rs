@@ -5,8 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_json::Value;
-
 use crate::avro::columns::Step;
 use crate::limits::{self, VALUES_MAX};
 use crate::{Parsed, Schema};
@@ -262,12 +260,11 @@ impl Schema {
                 schema.read_fields_but(skipped, step, data, out)
             }
             (Parsed::Json(_), Reader::Json) => {
-                let Value::Object(mut all) = kalda_json::parse(str::from_utf8(data).ok()?).ok()?
-                else {
-                    return None;
-                };
-                all.shift_remove(skipped)?;
-                self.read_cells(columns, Value::Object(all).to_string().as_bytes(), out).ok()
+                let (tape, mut rest) =
+                    (kalda_json::borrow(kalda_json::utf8(data)?).ok()?, Vec::new());
+                let all = tape.root().as_object().filter(|all| all.get(skipped).is_some())?;
+                all.write_only(|name| name != skipped, &mut rest);
+                self.read_cells(columns, &rest, out).ok()
             }
             _ => None,
         }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_json::Value;
+use kalda_json::Json;
 use serde_json::json;
 
 use crate::columns::NESTING_MAX;
@@ -36,8 +36,9 @@ impl Sample {
 
     /// Adds a value. Returns whether it is a JSON object; no other counts.
     pub fn add(&mut self, data: &[u8]) -> bool {
-        let value = str::from_utf8(data).ok().and_then(|it| json::parse(it).ok());
-        value.filter(Value::is_object).inspect(|it| self.add_value(it, 0)).is_some()
+        let tape = kalda_json::utf8(data).and_then(|it| json::borrow(it).ok());
+        let object = tape.filter(|it| it.root().as_object().is_some());
+        object.inspect(|it| self.add_value(it.root(), 0)).is_some()
     }
 
     /// A schema that all values fit.
@@ -80,33 +81,35 @@ impl Sample {
             || singles.min(self.count) >= SINGLE_NAMES_MIN && 2 * singles > self.properties.len()
     }
 
-    fn add_value(&mut self, value: &Value, depth: usize) {
+    fn add_value(&mut self, value: Json<'_>, depth: usize) {
         self.count += 1;
         let kind = match value {
             _ if depth > NESTING_MAX => return,
-            Value::Null => return,
-            Value::Bool(_) => "boolean",
-            Value::Number(_) if value.to::<i64>().is_some() => "integer",
-            Value::Number(number) => {
+            Json::Null => return,
+            Json::Bool(_) => "boolean",
+            Json::Number(_) if value.to::<i64>().is_some() => "integer",
+            Json::Number(number) => {
                 // A double would round a longer integer. Beside strings, it keeps its digits.
                 self.types.extend(number.is_plain_integer().then_some("string"));
                 "number"
             }
-            Value::String(text) => {
+            Json::String(text) => {
                 let instant = time::parse_timestamp(text).map(|_| "date-time");
                 self.formats.insert(instant.or_else(|| time::parse_date(text).map(|_| "date")));
                 "string"
             }
-            Value::Array(all) => {
-                all.iter()
+            Json::Array(all) => {
+                all.items()
                     .for_each(|it| self.items.get_or_insert_default().add_value(it, depth + 1));
                 "array"
             }
-            Value::Object(all) => {
-                for (name, value) in all.iter().filter(|(name, _)| depth > 0 || !is_address(name)) {
+            Json::Object(all) => {
+                for (name, value) in
+                    all.properties().filter(|(name, _)| depth > 0 || !is_address(name))
+                {
                     if self.properties.len() <= PROPERTIES_MAX {
                         self.properties
-                            .entry(name.clone())
+                            .entry(name.to_owned())
                             .or_default()
                             .add_value(value, depth + 1);
                     }
