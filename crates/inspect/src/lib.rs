@@ -11,6 +11,7 @@ pub mod hot_keys;
 pub mod keys;
 pub mod lag;
 pub mod partitions;
+pub mod polling;
 pub mod queue;
 pub mod reader;
 pub mod remote;

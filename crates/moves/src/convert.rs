@@ -1,13 +1,13 @@
 //! Brings the records of diskless topics to the disks. The brokers do the work, and go on if the tool ends.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use kalda_client::admin::{
     AlterOp, ConfigChange, ConfigResource, PartitionDescription, TopicDescription,
 };
 use kalda_client::{Admin, BrokerId, ErrorCode, TopicPartition};
 use kalda_extensions::conflicts::Feature;
+use kalda_inspect::polling::Polling;
 use kalda_protocol::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest,
 };
@@ -17,7 +17,6 @@ use crate::restore::room::{DIRECTORY_MAX, FREE_MIN, room};
 use crate::{Error, Notes, Result, kinds};
 
 const SETTING: &str = "diskless.enable";
-const PAUSE: Duration = Duration::from_millis(500);
 
 /// The replicas that the live brokers report.
 type Reported = BTreeMap<(BrokerId, TopicPartition), DescribeLogDirsPartition>;
@@ -35,7 +34,7 @@ enum Census {
 /// # Errors
 /// The cluster refuses or does not respond.
 pub async fn topics_to_convert(admin: &Admin, notes: Notes<'_>) -> Result<BTreeSet<String>> {
-    let mut said = String::new();
+    let (mut said, polling) = (String::new(), Polling::start());
     let replicas = loop {
         let awaited = match report_all(admin).await {
             Ok(Census::Complete(replicas)) => break replicas,
@@ -45,7 +44,7 @@ pub async fn topics_to_convert(admin: &Admin, notes: Notes<'_>) -> Result<BTreeS
             Err(error) if error.is_retriable() => format!("a broker: {error}"),
             Err(error) => return Err(error),
         };
-        wait(awaited, &mut said, notes).await;
+        wait(awaited, &mut said, notes, polling).await;
     };
     let unconverted = replicas.iter().filter(|(_, it)| it.kalda_diskless_size >= 0);
     let reported = unconverted.map(|((_, partition), _)| partition.topic.to_string());
@@ -83,7 +82,7 @@ pub async fn convert(admin: &Admin, topics: &BTreeSet<String>, notes: Notes<'_>)
     }
     check_room(admin, topics).await?;
     set(Some("false")).await?;
-    let mut said = String::new();
+    let (mut said, polling) = (String::new(), Polling::start());
     loop {
         let awaited = match awaited(admin, &with_records).await {
             Ok(None) => return set(None).await,
@@ -92,16 +91,16 @@ pub async fn convert(admin: &Admin, topics: &BTreeSet<String>, notes: Notes<'_>)
             Err(error) if error.is_retriable() => format!("a broker: {error}"),
             Err(error) => return Err(error),
         };
-        wait(awaited, &mut said, notes).await;
+        wait(awaited, &mut said, notes, polling).await;
     }
 }
 
-async fn wait(awaited: String, said: &mut String, notes: Notes<'_>) {
+async fn wait(awaited: String, said: &mut String, notes: Notes<'_>, polling: Polling) {
     if awaited != *said {
         notes(format!("Waiting for {awaited}"));
         *said = awaited;
     }
-    tokio::time::sleep(PAUSE).await;
+    polling.pause().await;
 }
 
 async fn report_all(admin: &Admin) -> Result<Census> {

@@ -7,12 +7,12 @@ use std::time::Duration;
 use kalda_client::admin::GroupListing;
 use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::state::deleted::{Head, KeptLog, Partition, QUERY, Report};
+use kalda_inspect::polling::Polling;
 use kalda_model::TopicId;
 use kalda_protocol::messages::delete_topics::{
     DeleteTopicsRequest, DeletedTopicStep, KeptPartition,
 };
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
 
 use crate::error::{check, refuse};
 use crate::leaders::any_broker;
@@ -21,7 +21,6 @@ use crate::{Result, query};
 
 /// How long a broker has for its report.
 const PATIENCE: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// A deleted topic that the cluster keeps.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -142,7 +141,7 @@ impl Deleted {
         let ends = (0..).zip(&self.partitions).filter_map(|(index, remains)| {
             Some((TopicPartition::new(name, index), remains.log()?.1.high_watermark))
         });
-        let (mut ends, deadline) = (BTreeMap::from_iter(ends), Instant::now() + 6 * PATIENCE);
+        let (mut ends, polling) = (BTreeMap::from_iter(ends), Polling::start());
         loop {
             let asked = ends.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
             let served =
@@ -150,10 +149,10 @@ impl Deleted {
             ends.retain(
                 |at, end| !matches!(served.get(at), Some(Ok(latest)) if latest.offset.is_some_and(|offset| offset.0 >= *end)),
             );
-            if ends.is_empty() || Instant::now() >= deadline {
+            if ends.is_empty() || polling.waited() >= 6 * PATIENCE {
                 return ends.into_keys().collect();
             }
-            sleep(PAUSE).await;
+            polling.pause().await;
         }
     }
 
@@ -219,16 +218,16 @@ impl Deleted {
     pub async fn purge(&self, admin: &Admin) -> Result<Vec<i32>> {
         send(admin, DeletedTopicStep { topic_id: self.id, name: None, ..Default::default() })
             .await?;
-        let (id, deadline) = (self.id.to_string(), Instant::now() + Duration::from_secs(60));
+        let (id, polling) = (self.id.to_string(), Polling::start());
         loop {
             let reports = reports(admin).await?;
             let has_it =
                 |report: &Report| report.topics.contains_key(&id) || report.logs.contains_key(&id);
-            if !reports.values().any(has_it) || Instant::now() >= deadline {
+            if !reports.values().any(has_it) || polling.waited() >= Duration::from_secs(60) {
                 let is_left = |broker: &i32| reports.get(broker).is_none_or(has_it);
                 return Ok(self.brokers.iter().copied().filter(is_left).collect());
             }
-            sleep(PAUSE).await;
+            polling.pause().await;
         }
     }
 }
@@ -238,11 +237,11 @@ impl Deleted {
 /// # Errors
 /// The cluster fails.
 pub async fn list(admin: &Admin) -> Result<Vec<Deleted>> {
-    let deadline = Instant::now() + PATIENCE;
+    let polling = Polling::start();
     let mut reports = reports(admin).await?;
     // A broker that has not seen a deletion yet would seem to lack the logs.
-    while !agree(&reports) && Instant::now() < deadline {
-        sleep(PAUSE).await;
+    while !agree(&reports) && polling.waited() < PATIENCE {
+        polling.pause().await;
         reports = self::reports(admin).await?;
     }
     let topics = BTreeMap::from_iter(reports.values().flat_map(|report| &report.topics));

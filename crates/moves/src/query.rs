@@ -28,6 +28,9 @@ pub struct Facts {
     pub is_open_by_default: bool,
     /// Its scheduled backups.
     pub schedule: Schedule,
+    /// The end of the metadata that it has applied. Earlier releases do not tell it.
+    #[serde(default)]
+    pub metadata_end: Option<i64>,
     /// No producer of the cluster has this id or a higher one. Earlier releases do not tell it.
     #[serde(default)]
     pub next_producer_id: i64,

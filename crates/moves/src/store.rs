@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId};
 use kalda_extensions::calls::store::{BUSY, Finding, Query, Reply, Task};
+use kalda_inspect::polling::Polling;
 
 use crate::error::{refuse, waiting_for};
 use crate::retries::Retries;
@@ -13,7 +14,8 @@ use crate::{Result, query};
 pub(crate) use recover::Given;
 pub use recover::{Recovery, RecoveryOptions};
 
-const PAUSE: Duration = Duration::from_millis(100);
+/// How long the brokers may take to learn of a claim.
+const CLAIM_WAIT: Duration = Duration::from_secs(2);
 
 /// Gets the number of objects that a task has seen.
 pub type Seen<'a> = &'a (dyn Fn(u64) + Sync);
@@ -54,11 +56,12 @@ pub async fn claim(admin: &Admin, broker: BrokerId) -> Result<Vec<Status>> {
         other => return refuse(failure(broker, other)),
     }
     // The other brokers get the id of the store with their metadata.
-    for _ in 0..20 {
+    let polling = Polling::start();
+    while polling.waited() < CLAIM_WAIT {
         if status(admin).await?.iter().all(|it| it.problem.is_none()) {
             break;
         }
-        tokio::time::sleep(PAUSE).await;
+        polling.pause().await;
     }
     status(admin).await
 }
@@ -84,7 +87,7 @@ pub async fn run(
             other => return refuse(failure(broker, other)),
         }
     };
-    let mut all = Vec::new();
+    let (mut all, polling) = (Vec::new(), Polling::start());
     loop {
         let reply = ask(admin, broker, &Query::Progress { id, from: all.len() }).await?;
         let Reply::Progress { findings, objects, is_done } = reply else {
@@ -96,7 +99,7 @@ pub async fn run(
         if is_done {
             return Ok(all);
         } else if is_waiting {
-            tokio::time::sleep(PAUSE).await;
+            polling.pause().await;
         }
     }
 }

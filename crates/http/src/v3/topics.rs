@@ -6,6 +6,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use kalda_client::OffsetSpec;
 use kalda_client::admin::{NewTopic, PartitionDescription, ResourceKind, TopicDescription};
+use kalda_inspect::polling::Polling;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -18,8 +19,8 @@ use crate::json::{self, no_content, ok};
 const TOPIC: &str = "KafkaTopic";
 const PARTITION: &str = "KafkaPartition";
 pub(super) const REPLICA: &str = "KafkaReplica";
-/// How often, and at which interval, a change is looked for. Brokers learn of it after the controller.
-const LOOKS: (usize, Duration) = (100, Duration::from_millis(20));
+/// How long a change is looked for. Brokers learn of it after the controller.
+const CHANGE_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -113,11 +114,12 @@ pub(crate) async fn delete(call: Call<'_>) -> Reply {
 
 /// The topic, once it has this many partitions. `None` if the user may not describe it.
 async fn when_visible(call: &Call<'_>, name: &str, partitions: usize) -> Option<Shape> {
-    for _ in 0..LOOKS.0 {
+    let polling = Polling::start();
+    while polling.waited() < CHANGE_WAIT {
         match call::describe(&call.admin(), name).await {
             Ok(topic) if topic.partitions.len() >= partitions => return Some(topic.into()),
             Err(failure) if failure.code != code::NO_TOPIC => break,
-            _ => tokio::time::sleep(LOOKS.1).await,
+            _ => polling.pause().await,
         }
     }
     None

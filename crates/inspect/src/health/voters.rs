@@ -9,14 +9,13 @@ use kalda_extensions::calls::node::CONTROLLERS_QUERY;
 use kalda_model::BrokerId;
 
 use super::from_each;
+use crate::polling::Polling;
 
 /// The time without a fetch after which a node does not count as running.
 pub(super) const LAG_MS_MAX: i64 = 5000;
 /// How long a voter may take for its next fetch. An idle one sends two each second, and with Kalda's controller also one
 /// after each DescribeQuorum.
 const FETCH_WAIT: Duration = Duration::from_secs(2);
-const POLL_MIN: Duration = Duration::from_millis(2);
-const POLL_MAX: Duration = Duration::from_millis(100);
 
 /// The observers that run and have the controller role. Apache Kafka does not say which these are.
 pub(super) async fn outsiders(
@@ -53,8 +52,9 @@ fn running_observers(quorum: &QuorumDescription) -> impl Iterator<Item = &Quorum
 
 /// The voters that send no fetch from now on. One that has just ended does not lag yet.
 pub(super) async fn silent(admin: &Admin) -> Result<Vec<BrokerId>> {
-    let (mut since, mut silent, mut waited) = (None, Vec::new(), Duration::ZERO);
+    let (mut since, mut silent, polling) = (None, Vec::new(), Polling::start());
     loop {
+        let is_last = polling.waited() >= FETCH_WAIT;
         let quorum = admin.describe_quorum().await?;
         let Some(now) = clock_ms(&quorum) else { break };
         // Each leader has a clock of its own.
@@ -63,12 +63,10 @@ pub(super) async fn silent(admin: &Admin) -> Result<Vec<BrokerId>> {
             it.id != quorum.leader && it.last_fetch_ms <= since.map(|it| it.1)
         };
         silent = quorum.voters.iter().filter(is_silent).map(|it| it.id).collect();
-        if silent.is_empty() || waited >= FETCH_WAIT {
+        if silent.is_empty() || is_last {
             break;
         }
-        let pause = waited.clamp(POLL_MIN, POLL_MAX);
-        tokio::time::sleep(pause).await;
-        waited += pause;
+        polling.pause().await;
     }
     Ok(silent)
 }

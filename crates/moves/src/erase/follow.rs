@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId, OffsetSpec, TopicPartition};
 use kalda_env::Rng;
-use tokio::time::Instant;
+use kalda_inspect::polling::Polling;
 
 use super::{Bound, ErasurePlace, ErasureTarget, Kind, Mirrors, Order, Query, Reply, SetAside};
 use crate::error::{refuse, waiting_for};
@@ -16,8 +16,6 @@ use crate::{Error, Result};
 const RESPONSE_MAX: Duration = Duration::from_secs(10);
 /// The longest wait until a broker has a new order in its metadata.
 const ORDER_WAIT: Duration = Duration::from_secs(30);
-/// The pause after a round in which a place was not done.
-const PAUSE: Duration = Duration::from_millis(200);
 /// Brokers are asked one after the other. The second round sees all that has happened before the end of
 /// the first, such as an upload of a deposed leader.
 const CLEAN_ROUNDS: u32 = 2;
@@ -52,8 +50,7 @@ pub struct ErasureReport {
     /// The most that a broker has reported as removed. It forgets some of it at a restart.
     removed: BTreeMap<(Kind, Option<i32>, i32), ErasurePlace>,
     clean_rounds: u32,
-    /// It grows with each round, because most erasures are quick.
-    pause: Duration,
+    polling: Polling,
 }
 
 /// The orders of a topic that are not closed. It fails unless every running broker can erase.
@@ -137,8 +134,8 @@ pub async fn prepare(
 /// # Errors
 /// The cluster refuses, or does not respond. In the second case the order may be stored.
 pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
-    let (mut query, began) = (Query::Place(order.to_string()), Instant::now());
-    while began.elapsed() < ORDER_WAIT {
+    let (mut query, polling) = (Query::Place(order.to_string()), Polling::start());
+    while polling.waited() < ORDER_WAIT {
         let Reply::Orders(texts) = ask_any(admin, topic, &query).await? else {
             return refuse("the broker has not stored the order");
         };
@@ -148,7 +145,7 @@ pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
         }
         // The controller has stored it, but the metadata of the broker is behind.
         query = Query::List;
-        tokio::time::sleep(PAUSE).await;
+        polling.pause().await;
     }
     Err(waiting_for("a broker to show the erasure. It is ordered; follow it with --resume"))
 }
@@ -224,7 +221,14 @@ impl ErasureReport {
     #[must_use]
     pub fn new(topic: &str, order: Order) -> Self {
         let (topic, removed) = (topic.to_owned(), BTreeMap::new());
-        Self { topic, order, places: Vec::new(), removed, clean_rounds: 0, pause: PAUSE / 16 }
+        Self {
+            topic,
+            order,
+            places: Vec::new(),
+            removed,
+            clean_rounds: 0,
+            polling: Polling::start(),
+        }
     }
 
     /// Whether the last copy is gone.
@@ -271,8 +275,7 @@ impl ErasureReport {
     pub async fn ask_all(&mut self, admin: &Admin) -> Result<()> {
         let are_backups_due = self.clean_rounds >= CLEAN_ROUNDS;
         if self.open().any(|(_, place)| !place.kind.comes_last()) || are_backups_due {
-            tokio::time::sleep(self.pause).await;
-            self.pause = PAUSE.min(2 * self.pause);
+            self.polling.pause().await;
         }
         let query = Query::Status { id: self.order.id, are_backups_due };
         let mut places = Vec::new();

@@ -9,6 +9,7 @@ use std::time::Duration;
 use kalda_client::{Admin, TopicPartition, Uuid};
 use kalda_extensions::state::hold::ERASURES;
 use kalda_extensions::state::mirror::is_copy;
+use kalda_inspect::polling::Polling;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
@@ -119,11 +120,12 @@ pub(super) async fn copier(target: &Admin) -> Result<String> {
 
 /// The brokers release the holds of switched topics, but only while they have the plan.
 pub(super) async fn await_release(target: &Admin) {
+    let polling = Polling::start();
     let waiting = async {
         for node in target.nodes().await.unwrap_or_default() {
             let ask = || query::ask::<MirrorReport>(target, node.id, Query::Mirror);
             while ask().await.ok().flatten().is_some_and(|it| it.is_holding) {
-                sleep(PAUSE).await;
+                polling.pause().await;
             }
         }
     };

@@ -22,7 +22,7 @@ use crate::leaders::Offsets;
 use crate::retries::next_look;
 use crate::{Notes, Result};
 
-pub(super) const LOOK_PAUSE: Duration = Duration::from_millis(250);
+const LOOK_PAUSE: Duration = Duration::from_millis(250);
 /// How often the switch says what it waits for.
 const NOTE_PAUSE: Duration = Duration::from_secs(5);
 

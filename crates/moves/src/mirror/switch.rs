@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use kalda_client::admin::{AlterOp, ConfigResource, TopicDescription};
 use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec::Latest};
+use kalda_inspect::polling::Polling;
 use kalda_inspect::schemas::copy::OtherRegistry;
-use tokio::time::{Instant, sleep};
 
 use super::access::Access;
 use super::epochs::{self, Above};
@@ -20,7 +20,7 @@ use super::findings::{self, FINDINGS, Finding, Kind};
 use super::plan::{FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING, alter};
 use super::preconditions::{self, Erasures};
 use super::requests::{self, partitions};
-use super::still::{LOOK_PAUSE, await_still, look, uncompared};
+use super::still::{await_still, look, uncompared};
 use super::topics::{self, Planner, TargetTopics};
 use super::transactions::{abort_hanging, open_transactions, split_transactions};
 use super::views::Views;
@@ -340,7 +340,7 @@ async fn prepare_fence<'a>(
     options: &SwitchOptions,
     notes: Notes<'_>,
 ) -> Result<Fence<'a>> {
-    let (wanted, began) = (fenced(clusters, plan, &options.scope).await?, Instant::now());
+    let (wanted, polling) = (fenced(clusters, plan, &options.scope).await?, Polling::start());
     let names = Vec::from_iter(wanted.iter().map(|it| it.name.clone()));
     let all = Vec::from_iter(wanted.iter().flat_map(partitions));
     let there = requests::offsets(clusters.source, all.clone(), Latest).await?;
@@ -353,10 +353,10 @@ async fn prepare_fence<'a>(
         else {
             return Fence::prepare(clusters.source, &here, &names, notes).await;
         };
-        if began.elapsed() >= options.timeout {
+        if polling.waited() >= options.timeout {
             return refuse(format!("nothing was switched, because {why}"));
         }
-        sleep(LOOK_PAUSE).await;
+        polling.pause().await;
     }
 }
 

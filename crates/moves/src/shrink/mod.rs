@@ -19,7 +19,8 @@ use std::time::Duration;
 
 use kalda_client::OffsetSpec::{Earliest, Latest};
 use kalda_client::{Admin, CommittedOffset, TopicPartition, Uuid};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use kalda_inspect::polling::Polling;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::error::{refuse, waiting_for};
 use crate::hold::Hold;
@@ -272,8 +273,8 @@ impl Work<'_> {
 
     /// Waits until the running groups have read what is copied, and the copy is close to the end.
     async fn catch_up(&self, merge: &mut Merge) -> Result<()> {
-        let (began, read_ends) = (Instant::now(), merge.last().read_ends.clone());
-        let mut noted = began;
+        let (polling, read_ends) = (Polling::start(), merge.last().read_ends.clone());
+        let mut noted = Instant::now();
         loop {
             let (round, ends) = (Instant::now(), self.topic.offsets(Latest).await?);
             self.copy_new(merge, &ends, round).await?;
@@ -289,17 +290,17 @@ impl Work<'_> {
                 if !groups.iter().any(may_run) {
                     return Ok(());
                 }
-                sleep(LOOK_PAUSE).await;
+                polling.pause().await;
                 continue;
             }
-            if began.elapsed() >= self.options.timeout {
+            if polling.waited() >= self.options.timeout {
                 return refuse(format!("the time is over, {}", because(&obstacles)));
             }
             if noted.elapsed() >= NOTE_PAUSE {
                 (self.notes)(format!("Waiting, {}", because(&obstacles)));
                 noted = Instant::now();
             }
-            sleep(LOOK_PAUSE).await;
+            polling.pause().await;
         }
     }
 

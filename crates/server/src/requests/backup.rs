@@ -41,7 +41,8 @@ pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, 
                 hidden_user_topics: Some(hidden.iter().filter(|it| is_of_user(&it.name)).count()),
                 erasures: erasures.collect(),
                 is_open_by_default: broker.cluster.access_control.is_open_by_default(),
-                schedule: broker.backups.state(),
+                schedule: broker.backups.state_of_settings(&broker.node),
+                metadata_end: Some(image.end_offset.0),
                 next_producer_id: image.next_producer_id,
                 coordinators: [InternalTopic::OFFSETS.name, InternalTopic::TRANSACTIONS.name]
                     .map(|topic| (topic.to_owned(), leaders(&image, topic)))

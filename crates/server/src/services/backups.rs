@@ -22,10 +22,7 @@ const ERASE_RETRY_TIME: Duration = Duration::from_secs(5);
 
 /// Follows the settings until the node stops.
 pub(crate) async fn run(broker: Arc<Broker>) {
-    let reset = || {
-        *broker.backups.state.lock() = Schedule::default();
-        broker.backups.erasures.clear();
-    };
+    let reset = || broker.backups.reset(&broker.node);
     duty::follow(&broker.node, BackupSettings::of, reset, async |plan| follow(&broker, plan).await)
         .await;
 }

@@ -12,6 +12,7 @@ use clap::Arg;
 use kalda_bucket::SystemBuckets;
 use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
+use kalda_inspect::polling::Polling;
 use kalda_moves::locations::{Granting, ensure_allowed};
 use kalda_moves::query::Facts;
 use kalda_moves::schedule::{self, Status, facts};
@@ -322,12 +323,15 @@ async fn first_result(admin: &Admin, is_on: bool) -> Outcome {
     let has_one = |(_, it): &(i32, Facts)| {
         it.schedule.error.is_some() || it.schedule.newest.is_some() && !it.schedule.is_running
     };
-    loop {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-        if !is_on || facts(admin).await?.iter().any(has_one) {
-            return Ok(());
-        }
+    let (polling, mut all) = (Polling::start(), facts(admin).await?);
+    // The broker that has passed the new settings on has applied them. The others may still report on the old ones.
+    let newest = all.iter().filter_map(|(_, it)| it.metadata_end).max();
+    let is_behind = |(_, it): &(i32, Facts)| it.metadata_end.is_some() && it.metadata_end < newest;
+    while all.iter().any(is_behind) || is_on && !all.iter().any(has_one) {
+        polling.pause().await;
+        all = facts(admin).await?;
     }
+    Ok(())
 }
 
 async fn status(admin: &Admin, format: Format) -> Outcome {

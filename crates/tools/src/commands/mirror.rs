@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use kalda_client::Admin;
+use kalda_inspect::polling::Polling;
 use kalda_inspect::schemas::copy::OtherRegistry;
 use kalda_moves::duration_ms;
 use kalda_moves::mirror::{self, Clusters, MirrorPlan, Scope, StartOptions, Status, SwitchOptions};
@@ -161,13 +162,13 @@ async fn start(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
         return print(format, &text, &json!({"topics": topics}));
     }
     // A broker that lacks the file or cannot reach the source shows at once.
-    let deadline = tokio::time::Instant::now() + START_WAIT;
+    let polling = Polling::start();
     loop {
         let status = mirror::status(target).await?;
-        if status.has_begun || tokio::time::Instant::now() > deadline {
+        if status.has_begun || polling.waited() > START_WAIT {
             return show(&status, format);
         }
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        polling.pause().await;
     }
 }
 
@@ -209,12 +210,12 @@ fn show(status: &Status, format: Format) -> Outcome {
 async fn accept(target: &Admin, format: Format) -> Outcome {
     let accepted = mirror::accept(target).await?;
     // The brokers report a problem until their next round.
-    let deadline = tokio::time::Instant::now() + START_WAIT;
+    let polling = Polling::start();
     let is_accepted = |it: &mirror::Problem| accepted.iter().any(|text| it.text.starts_with(text));
     while mirror::status(target).await?.survey.problems.iter().any(is_accepted)
-        && tokio::time::Instant::now() < deadline
+        && polling.waited() < START_WAIT
     {
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        polling.pause().await;
     }
     let mut lines = Vec::from_iter(accepted.iter().map(|it| format!("Accepted: {it}.")));
     lines.extend(accepted.is_empty().then(|| "There is nothing to accept.".to_owned()));

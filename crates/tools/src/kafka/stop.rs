@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use kalda_client::Properties;
+use kalda_inspect::polling::Polling;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use crate::call::Call;
@@ -33,10 +34,8 @@ const GRAMMAR: Grammar = Grammar {
     ],
 };
 
-/// The interval between checks whether a process has ended. Only a parent process gets notified.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// The number of checks between two messages that the tool still waits.
-const CHECKS_PER_MESSAGE: u32 = 50;
+/// The time between two messages that the tool still waits.
+const REPORT_EVERY: Duration = Duration::from_secs(5);
 
 /// A running node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -105,13 +104,14 @@ fn signal() -> Outcome<Signal> {
 
 async fn wait_for_end(pid: i32) -> Outcome {
     let Some(raw) = Pid::from_raw(pid) else { return Ok(()) };
-    let mut checks: u32 = 0;
+    // Only a parent process gets notified.
+    let (polling, mut report_at) = (Polling::start(), REPORT_EVERY);
     while test_kill_process(raw).is_ok() && !is_zombie(pid) {
-        checks += 1;
-        if checks.is_multiple_of(CHECKS_PER_MESSAGE) {
+        if polling.waited() >= report_at {
+            report_at += REPORT_EVERY;
             print_line(&format!("Waiting for process {pid} to stop..."))?;
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        polling.pause().await;
     }
     Ok(())
 }

@@ -19,13 +19,13 @@ use crate::requests::jobs::is_first_with;
 #[derive(Debug, Default)]
 pub(crate) struct Scheduled {
     pub(crate) state: Mutex<Schedule>,
+    /// The settings to which the state belongs.
+    settings: Mutex<Option<BackupSettings>>,
     pub(crate) erasures: Erasures,
 }
 
 /// The settings `backup.*`.
 #[derive(Clone, PartialEq, Eq)]
-// The URL can contain credentials.
-#[cfg_attr(test, derive(Debug))]
 pub(crate) struct BackupSettings {
     url: String,
     pub(crate) interval_ms: i64,
@@ -37,9 +37,29 @@ pub(crate) struct BackupSettings {
     uses: Vec<Use>,
 }
 
+/// The URL can contain credentials.
+impl std::fmt::Debug for BackupSettings {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("BackupSettings").finish_non_exhaustive()
+    }
+}
+
 impl Scheduled {
     pub(crate) fn state(&self) -> Schedule {
         self.state.lock().clone()
+    }
+
+    /// The same, but empty between a change of the settings and the [`reset`](Self::reset).
+    pub(crate) fn state_of_settings(&self, node: &Node) -> Schedule {
+        let is_current = *self.settings.lock() == BackupSettings::of(node);
+        if is_current { self.state() } else { Schedule::default() }
+    }
+
+    /// Forgets the results of earlier settings.
+    pub(crate) fn reset(&self, node: &Node) {
+        *self.state.lock() = Schedule::default();
+        *self.settings.lock() = BackupSettings::of(node);
+        self.erasures.clear();
     }
 }
 

@@ -9,19 +9,19 @@ use kalda_client::admin::{
     QuorumReplica, ResourceType,
 };
 use kalda_extensions::settings::DECOMMISSIONED;
+use kalda_inspect::polling::Polling;
 use kalda_model::{BrokerId, TopicPartition};
 use kalda_protocol::ErrorCode;
-use tokio::time::sleep;
 
 use super::plan::{Orders, Placed, Receiver, led_by, placed, without_replicas};
 use crate::failure::{Failure, Outcome};
 use crate::options::Format;
 use crate::output::{complain, print_line};
 
-/// The interval in which the progress is checked.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// After this many checks without progress, a message says that the command is still waiting.
-const REPORT_EVERY: u32 = 40;
+/// How long the reassignments and the replicas may contradict each other before a plan is made.
+const CONTRADICTION_MAX: Duration = Duration::from_secs(2);
+/// After this time without progress, a message says that the command is still waiting.
+const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 /// The setting with the brokers that become leader only if no other replica can.
 const DEPRIORITIZED: &str = "leader.deprioritized.list";
@@ -219,8 +219,7 @@ impl Work {
 
     /// The orders for the replicas that the partitions have when their current moves are complete.
     async fn first_orders(&self, targets: &[Receiver]) -> Outcome<Orders> {
-        const ATTEMPTS: u32 = 8;
-        let mut attempt = 1;
+        let polling = Polling::start();
         loop {
             let (moving, mut all) = (self.admin.reassignments().await?, self.look().await?);
             for it in &mut all {
@@ -229,10 +228,9 @@ impl Work {
             }
             match self.away(&all, targets) {
                 // A move that began between the two requests looks like one more replica.
-                Err(_) if attempt < ATTEMPTS => sleep(LOOK_EVERY).await,
+                Err(_) if polling.waited() < CONTRADICTION_MAX => polling.pause().await,
                 orders => return orders,
             }
-            attempt += 1;
         }
     }
 
@@ -249,7 +247,7 @@ impl Work {
     async fn move_leaders(&self) -> Outcome {
         let id = self.broker;
         let mut before = None;
-        let mut looks: u32 = 0;
+        let (mut polling, mut report_at) = (Polling::start(), REPORT_EVERY);
         loop {
             let (led, stuck) = led_by(&self.look().await?, id);
             if led.is_empty() {
@@ -257,15 +255,15 @@ impl Work {
             }
             if before != Some(led.len()) {
                 self.say(&format!("Broker {id}: {} partitions left to move", led.len()))?;
-                looks = 0;
+                (polling, report_at) = (Polling::start(), REPORT_EVERY);
             }
             before = Some(led.len());
-            looks += 1;
-            if looks.is_multiple_of(REPORT_EVERY) {
+            if polling.waited() >= report_at {
+                report_at += REPORT_EVERY;
                 self.say(&format!("Broker {id}: waiting for {} partitions", led.len()))?;
             }
             self.elect(&led[..led.len().min(self.batch)]).await?;
-            sleep(LOOK_EVERY).await;
+            polling.pause().await;
         }
     }
 
@@ -314,7 +312,7 @@ impl Work {
     async fn move_replicas(&self, targets: &[Receiver]) -> Outcome {
         let id = self.broker;
         let mut before = None;
-        let mut looks: u32 = 0;
+        let (mut polling, mut report_at) = (Polling::start(), REPORT_EVERY);
         loop {
             let moving = self.admin.reassignments().await?;
             let all = self.look().await?;
@@ -324,11 +322,11 @@ impl Work {
             }
             if before != Some(left) {
                 self.say(&format!("Broker {id}: {left} replicas left to move"))?;
-                looks = 0;
+                (polling, report_at) = (Polling::start(), REPORT_EVERY);
             }
             before = Some(left);
-            looks += 1;
-            if looks.is_multiple_of(REPORT_EVERY) {
+            if polling.waited() >= report_at {
+                report_at += REPORT_EVERY;
                 self.say(&format!("Broker {id}: waiting for {left} replicas"))?;
             }
             let leaving = moving.values().filter(|moving| moving.removing.contains(&id.0)).count();
@@ -337,7 +335,7 @@ impl Work {
             let orders = match self.away(&at_rest, targets) {
                 // The reassignments and the replicas come from two requests. Between them a move
                 // may have ended, so that the partition seems to have too many replicas.
-                Err(_) if looks < REPORT_EVERY => Orders::new(),
+                Err(_) if polling.waited() < REPORT_EVERY => Orders::new(),
                 orders => orders?,
             };
             let room = self.batch.saturating_sub(leaving);
@@ -345,7 +343,7 @@ impl Work {
             if !moves.is_empty() {
                 self.reassign(moves).await?;
             }
-            sleep(LOOK_EVERY).await;
+            polling.pause().await;
         }
     }
 }

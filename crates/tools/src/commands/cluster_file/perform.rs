@@ -7,6 +7,7 @@ use kalda_client::admin::{
     Acl, AlterOp, ConfigChange, ConfigResource, FactorChange, NewTopic, ScramChange, TopicRef,
 };
 use kalda_client::{Error, Result};
+use kalda_inspect::polling::Polling;
 use kalda_inspect::users::{MECHANISMS, filter_of};
 use kalda_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
@@ -18,9 +19,8 @@ use super::replicas::{Racks, resized};
 use super::rules;
 use super::state::{PARTITIONS, REPLICAS, Subject};
 
-/// How often, and after which pause, a broker is asked until it knows new partitions.
-const LOOKS_MAX: usize = 300;
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How long a broker may take to learn of new partitions.
+const PARTITIONS_WAIT: Duration = Duration::from_secs(30);
 
 /// The password of each user that needs one.
 pub(super) type Passwords = BTreeMap<String, String>;
@@ -133,7 +133,8 @@ impl Current {
             self.admin.create_partitions(name, count, &[]).await?;
         }
         let Some(factor) = change.number(REPLICAS) else { return Ok(()) };
-        for _ in 0..LOOKS_MAX {
+        let polling = Polling::start();
+        while polling.waited() < PARTITIONS_WAIT {
             // Described again, because the in-sync replicas may have changed since the plan.
             let topic = self.admin.describe_topic(&TopicRef::Id(self.topics[name].id), 0).await?;
             if topic.partitions.len() >= change.number::<usize>(PARTITIONS).unwrap_or(0) {
@@ -142,7 +143,7 @@ impl Current {
                 let results = self.admin.alter_reassignments(&targets, FactorChange::Allowed);
                 return results.await?.into_values().collect();
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            polling.pause().await;
         }
         Err(Error::Timeout("the brokers do not know the new partitions".to_owned()))
     }

@@ -1,16 +1,12 @@
 //! Waits until the mirrors of a topic have erased their copies.
 
-use std::time::Duration;
-
 use kalda_client::Admin;
+use kalda_inspect::polling::Polling;
 use kalda_moves::erase::{self, Follower, Mirrors, Order};
-use tokio::time::sleep;
 
 use super::erase::Limit;
 use super::erasure::Erasure;
 use crate::failure::Outcome;
-
-const PAUSE: Duration = Duration::from_millis(200);
 
 /// What an erasure has reached outside of its cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -29,7 +25,7 @@ pub(super) async fn follow(
     erasure: &Erasure,
     limit: Limit<'_>,
 ) -> Outcome<Followed> {
-    let mut waiting = limit.wait_for(erasure.orders[0].id);
+    let (mut waiting, polling) = (limit.wait_for(erasure.orders[0].id), Polling::start());
     loop {
         let mirrors = erase::mirrors(admin, &erasure.topic).await?.unwrap_or_default();
         let followed = Followed::of(mirrors, &erasure.orders);
@@ -39,7 +35,7 @@ pub(super) async fn follow(
         waiting.go_on(followed.pending.iter().map(|copier| {
             format!("{copier}: see `kalda mirror status` in its target. If that cluster is gone, run `kalda jobs --release {copier}`")
         }))?;
-        sleep(PAUSE).await;
+        polling.pause().await;
     }
 }
 

@@ -6,13 +6,13 @@ use std::time::Duration;
 use kalda_client::Admin;
 use kalda_client::admin::{QuorumDescription, QuorumReplica};
 use kalda_extensions::voters::no_majority;
+use kalda_inspect::polling::Polling;
 use kalda_model::{BrokerId, Uuid};
 
 use crate::failure::{Failure, Outcome};
 
-/// Together, the pauses are the default of `controller.quorum.fetch.timeout.ms`.
-const PAUSE: Duration = Duration::from_millis(200);
-const LOOKS: usize = 10;
+/// The default of `controller.quorum.fetch.timeout.ms`.
+const FETCH_WAIT: Duration = Duration::from_secs(2);
 
 /// The id of a node and that of its metadata directory.
 type Key = (BrokerId, Uuid);
@@ -28,15 +28,16 @@ pub(super) async fn check(admin: &Admin, change: Change) -> Outcome {
     // The leader's own time of fetch is its clock.
     let since_ms =
         admin.describe_quorum().await?.leader_replica().and_then(|own| own.last_fetch_ms);
-    let mut silent = Vec::new();
-    for _ in 0..LOOKS {
-        tokio::time::sleep(PAUSE).await;
+    let polling = Polling::start();
+    loop {
+        polling.pause().await;
+        let is_last = polling.waited() >= FETCH_WAIT;
         match too_silent(&admin.describe_quorum().await?, change, since_ms) {
-            Some(voters) => silent = voters,
             None => return Ok(()),
+            Some(silent) if is_last => return Err(Failure::Message(no_majority(&silent))),
+            Some(_) => {}
         }
     }
-    Err(Failure::Message(no_majority(&silent)))
 }
 
 /// The resulting voters without a fetch from `since_ms` on, if the others are no majority.

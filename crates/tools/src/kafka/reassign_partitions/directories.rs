@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kalda_client::Admin;
+use kalda_inspect::polling::Polling;
 use kalda_model::{BrokerId, TopicPartition};
 use kalda_protocol::ErrorCode;
-use tokio::time::{Instant, sleep};
 
 use super::file::{Directories, Replica};
 use super::{Replicas, error, joined, s};
@@ -15,8 +15,6 @@ use crate::failure::{Failure, Outcome};
 use crate::options::Parsed;
 use crate::output::print_line;
 
-/// The interval between attempts to start moves of replicas that do not exist yet.
-const RETRY_EVERY: Duration = Duration::from_millis(100);
 /// The default of `--timeout`: how long to wait until all moves have started.
 const TIMEOUT_MS: u64 = 10_000;
 
@@ -121,7 +119,7 @@ pub(super) async fn start_moves(
     mut pending: BTreeMap<Replica, String>,
 ) -> Outcome {
     let timeout = parsed.number::<u64>("timeout")?.unwrap_or(TIMEOUT_MS);
-    let deadline = Instant::now() + Duration::from_millis(timeout);
+    let polling = Polling::start();
     while !pending.is_empty() {
         for replica in accepted(admin, &pending).await? {
             let dir = pending.remove(&replica).unwrap_or_default();
@@ -133,14 +131,14 @@ pub(super) async fn start_moves(
         if pending.is_empty() {
             break;
         }
-        if Instant::now() >= deadline {
+        if polling.waited() >= Duration::from_millis(timeout) {
             return Err(Failure::Message(format!(
                 "Timed out before log directory move{} could be started for: {}",
                 s(pending.len()),
                 joined(pending.keys(), ",")
             )));
         }
-        sleep(RETRY_EVERY).await;
+        polling.pause().await;
     }
     Ok(())
 }

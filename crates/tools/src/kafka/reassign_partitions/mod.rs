@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use kalda_client::admin::{FactorChange, Reassignment, TopicRef};
 use kalda_client::{Admin, Error};
+use kalda_inspect::polling::Polling;
 use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
 use serde_json::json;
-use tokio::time::sleep;
 
 use crate::call::Call;
 use crate::connect::{admin_client, block_on};
@@ -33,10 +33,8 @@ pub(crate) type Replicas = BTreeMap<TopicPartition, Vec<i32>>;
 /// The largest number of partitions in one response.
 const PARTITIONS_PER_RESPONSE: i32 = 2000;
 
-/// After a move, brokers may still return the old replicas. So `--verify` tries again this often,
-/// with this interval.
-const VERIFY_ATTEMPTS: u32 = 10;
-const VERIFY_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a broker may take to learn of a completed move.
+const VERIFY_WAIT: Duration = Duration::from_secs(1);
 
 /// Runs the tool. As in Kafka, errors of the command go to the standard output.
 pub fn run(call: &Call) -> Outcome {
@@ -253,14 +251,15 @@ pub(crate) async fn settled(
     let moving = admin.reassignments().await?;
     let mut current = existing_replicas(admin, plan).await?;
     // The controller may have completed a move that the queried broker does not know yet.
-    for _ in 0..VERIFY_ATTEMPTS {
+    let polling = Polling::start();
+    while polling.waited() < VERIFY_WAIT {
         let is_as_planned = |Assignment { partition, replicas, .. }: &Assignment| {
             moving.contains_key(partition) || current.get(partition) == Some(replicas)
         };
         if plan.assignments.iter().all(is_as_planned) {
             break;
         }
-        sleep(VERIFY_INTERVAL).await;
+        polling.pause().await;
         current = existing_replicas(admin, plan).await?;
     }
     Ok((moving, current))

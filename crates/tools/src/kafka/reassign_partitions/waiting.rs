@@ -1,26 +1,23 @@
 //! `--wait`: waits until partitions are moved, and shows how much is copied.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_client::admin::Reassignment;
+use kalda_inspect::polling::Polling;
 use kalda_model::{BrokerId, TopicPartition};
-use tokio::time::sleep;
 
 use super::directories;
 use super::file::ReassignmentFile;
 use crate::failure::Outcome;
 use crate::progress;
 
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-
 /// The size of each replica in bytes, by broker and partition.
 type Sizes = BTreeMap<(i32, TopicPartition), u64>;
 
 /// Waits until none of the planned replicas moves.
 pub(crate) async fn until_moved(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
-    let progress = progress::bar("bytes");
+    let (progress, polling) = (progress::bar("bytes"), Polling::start());
     loop {
         let mut moving = admin.reassignments().await?;
         moving.retain(|partition, _| plan.replicas().any(|(planned, _)| planned == *partition));
@@ -31,7 +28,7 @@ pub(crate) async fn until_moved(admin: &Admin, plan: &ReassignmentFile) -> Outco
         let (copied, total) = copied(&moving, &sizes(admin, &moving).await?);
         progress.set_length(total);
         progress.set_position(copied);
-        sleep(LOOK_EVERY).await;
+        polling.pause().await;
     }
 }
 
