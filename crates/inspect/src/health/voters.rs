@@ -52,13 +52,15 @@ fn running_observers(quorum: &QuorumDescription) -> impl Iterator<Item = &Quorum
 
 /// The voters that send no fetch from now on. One that has just ended does not lag yet.
 pub(super) async fn silent(admin: &Admin) -> Result<Vec<BrokerId>> {
-    let (mut since, mut silent, polling) = (None, Vec::new(), Polling::start());
+    let (mut since, mut silent, mut polling) = (None, Vec::new(), Polling::start());
     loop {
-        let is_last = polling.waited() >= FETCH_WAIT;
+        let mut is_last = polling.waited() >= FETCH_WAIT;
         let quorum = admin.describe_quorum().await?;
         let Some(now) = clock_ms(&quorum) else { break };
         // Each leader has a clock of its own.
-        since = since.filter(|(leader, _)| *leader == quorum.leader).or(Some((quorum.leader, now)));
+        if since.is_none_or(|(leader, _)| leader != quorum.leader) {
+            (since, polling, is_last) = (Some((quorum.leader, now)), Polling::start(), false);
+        }
         let is_silent = |it: &&QuorumReplica| {
             it.id != quorum.leader && it.last_fetch_ms <= since.map(|it| it.1)
         };
