@@ -16,7 +16,7 @@ use crate::requests::broker::Broker;
 use crate::requests::jobs::is_first_with;
 
 /// The state of the scheduled backups, for tools and metrics.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Scheduled {
     pub(crate) state: Mutex<Schedule>,
     /// The settings to which the state belongs.
@@ -26,6 +26,8 @@ pub(crate) struct Scheduled {
 
 /// The settings `backup.*`.
 #[derive(Clone, PartialEq, Eq)]
+// The URL can contain credentials.
+#[cfg_attr(test, derive(Debug))]
 pub(crate) struct BackupSettings {
     url: String,
     pub(crate) interval_ms: i64,
@@ -37,10 +39,9 @@ pub(crate) struct BackupSettings {
     uses: Vec<Use>,
 }
 
-/// The URL can contain credentials.
-impl std::fmt::Debug for BackupSettings {
+impl std::fmt::Debug for Scheduled {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.debug_struct("BackupSettings").finish_non_exhaustive()
+        out.debug_struct("Scheduled").field("state", &self.state).finish_non_exhaustive()
     }
 }
 
