@@ -135,7 +135,7 @@ impl<'a> Data<'a> {
         };
         Ok(self
             .json()
-            .and_then(|json| named.is_decoded(json, self.schema.as_deref().into_iter()).ok()))
+            .and_then(|json| named.is_decoded(json, self.schema.as_deref().as_slice()).ok()))
     }
 
     /// Tests the text that a user sees. `is_of_number` says that the test looks for a number.

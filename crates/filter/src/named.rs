@@ -2,7 +2,7 @@
 
 use std::cell::LazyCell;
 
-use kalda_json::{Tape, Value};
+use kalda_json::{Json, Tape, Value};
 use kalda_schemas::{Framed, Schema, Style};
 
 use crate::java;
@@ -74,21 +74,30 @@ impl Named {
             || java::number(bytes).is_some_and(|digits| digits == text)
     }
 
-    /// Whether decoded data is this. It is if one of the schemas writes both alike, which fills in defaults.
+    /// Whether decoded data is this. It is if both read alike after one of the schemas has filled in its defaults.
     ///
     /// # Errors
     /// The data exceeds a limit of the JSON parser.
-    pub fn is_decoded<'a>(
-        &self,
-        found: &str,
-        mut schemas: impl Iterator<Item = &'a Schema>,
-    ) -> Result<bool, String> {
+    pub fn is_decoded(&self, found: &str, schemas: &[&Schema]) -> Result<bool, String> {
         let tape = kalda_json::borrow(found).map_err(|error| error.to_string())?;
         let is_alike = |value: &str, schema: &Schema| {
-            encode(schema, &[0], value).is_ok_and(|data| encode(schema, &[0], found) == Ok(data))
+            let (own, other) =
+                (encode(schema, &[0], value).ok()?, encode(schema, &[0], found).ok()?);
+            // Equal data can differ in the order of a map. This rules out most records without decoding them.
+            let sum = |data: &[u8]| data.iter().map(|byte| u64::from(*byte)).sum::<u64>();
+            (own.len() == other.len() && sum(&own) == sum(&other)).then_some(())?;
+            let read = |data: &[u8]| {
+                kalda_json::parse(&schema.decode(None, data, Style::Readable).ok()?).ok()
+            };
+            (read(&own)? == read(&other)? && keeps(schema, &other, found)).then_some(())?;
+            // What a user types may need a conversion, unless another version takes it as it is.
+            let is_kept_by =
+                |it: &&Schema| encode(it, &[0], value).is_ok_and(|data| keeps(it, &data, value));
+            Some(is_kept_by(&schema) || !schemas.iter().any(is_kept_by))
         };
-        Ok(self.has(&tape)
-            || schemas.any(|schema| self.values().any(|value| is_alike(value, schema))))
+        let is_found =
+            |value: &str| schemas.iter().any(|schema| is_alike(value, schema) == Some(true));
+        Ok(self.has(&tape) || self.values().any(is_found))
     }
 
     fn has(&self, found: &Tape<'_>) -> bool {
@@ -131,7 +140,43 @@ pub fn in_versions(json: &str, versions: &[&Schema]) -> Vec<Result<Vec<u8>, Stri
         let older = || shorter.iter().find_map(|json| encode(schema, &[0], json).ok());
         encode(schema, &[0], json).or_else(|why| older().ok_or(why))
     };
-    versions.iter().map(in_version).collect()
+    let mut all = Vec::from_iter(versions.iter().map(in_version));
+    let is_kept = |(schema, data): (&&Schema, &Result<Vec<u8>, String>)| {
+        data.as_ref().is_ok_and(|data| keeps(schema, data, json))
+    };
+    let kept = Vec::from_iter(versions.iter().zip(&all).map(is_kept));
+    if kept.contains(&true) {
+        for (data, _) in all.iter_mut().zip(kept).filter(|(data, is_kept)| data.is_ok() && !is_kept)
+        {
+            *data = Err("this version would make another key of it".to_owned());
+        }
+    }
+    all
+}
+
+/// Whether the data still has the values of the JSON. An `int` makes 7 of `"007"`, and a `float` rounds.
+fn keeps(schema: &Schema, data: &[u8], json: &str) -> bool {
+    let Ok(read) = schema.decode(None, data, Style::Readable) else { return false };
+    let tapes = kalda_json::borrow(json).ok().zip(kalda_json::borrow(&read).ok());
+    tapes.is_some_and(|(given, read)| has_same_values(given.root(), read.root()))
+}
+
+/// A field that only one has is a default. Protobuf prints its integers of 64 bits as strings.
+fn has_same_values(given: Json<'_>, read: Json<'_>) -> bool {
+    match (given, read) {
+        (Json::Object(given), Json::Object(read)) => given
+            .properties()
+            .all(|(name, given)| read.get(name).is_none_or(|read| has_same_values(given, read))),
+        (Json::Array(given), Json::Array(read)) => {
+            given.items().zip(read.items()).all(|(given, read)| has_same_values(given, read))
+        }
+        (Json::Number(number), Json::String(text)) | (Json::String(text), Json::Number(number)) => {
+            number.as_str() == text
+        }
+        (Json::Number(given), Json::Number(read)) => given == read,
+        (Json::String(given), Json::String(read)) => given == read,
+        _ => given.to_string() == read.to_string(),
+    }
 }
 
 /// The data without its schema id. `position` selects a message of Protobuf.
@@ -168,4 +213,51 @@ fn without_defaults(schema: &Schema, json: &str) -> Option<String> {
             only(&|other| other != name).and_then(|others| encode(schema, &[0], &others).ok());
         data.as_ref() != Some(&whole)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use kalda_schemas::Format;
+
+    use super::*;
+
+    fn with_id(kind: &str) -> Schema {
+        let region = r#"{"name":"region","type":"string","default":"eu"}"#;
+        let text = format!(
+            r#"{{"type":"record","name":"K","fields":[{{"name":"id","type":{kind}}},{region}]}}"#
+        );
+        Schema::parse(Format::Avro, &text, &[]).unwrap()
+    }
+
+    fn is_found(typed: &str, stored: &str, versions: &[&Schema]) -> bool {
+        let named = Named::of_text(&format!(r#"{{"id":{typed}}}"#));
+        named.is_decoded(&format!(r#"{{"id":{stored},"region":"eu"}}"#), versions).unwrap()
+    }
+
+    #[test]
+    fn a_version_that_loses_digits_does_not_join_two_keys() {
+        for (old, new, one, other) in [
+            (r#""long""#, r#"["long","string"]"#, r#""007""#, r#""7""#),
+            (r#""float""#, r#""double""#, "16777217", "16777216"),
+            (r#""long""#, r#""double""#, "9007199254740993", "9007199254740992"),
+        ] {
+            let versions = [&with_id(old), &with_id(new)];
+            assert!(is_found(one, one, &versions) && is_found(other, other, &versions), "{new}");
+            assert!(!is_found(one, other, &versions) && !is_found(other, one, &versions), "{new}");
+            let encoded = in_versions(&format!(r#"{{"id":{one}}}"#), &versions);
+            assert_eq!(encoded.iter().flatten().count(), 1, "{new}");
+        }
+    }
+
+    #[test]
+    fn a_typed_key_is_converted_if_no_version_takes_it_as_it_is() {
+        assert!(is_found(r#""007""#, "7", &[&with_id(r#""long""#)]));
+    }
+
+    #[test]
+    fn the_order_of_a_map_does_not_count() {
+        let versions = [&with_id(r#"{"type":"map","values":"int"}"#)];
+        assert!(is_found(r#"{"a":1,"b":2}"#, r#"{"b":2,"a":1}"#, &versions));
+        assert!(!is_found(r#"{"a":1,"b":2}"#, r#"{"b":1,"a":2}"#, &versions));
+    }
 }

@@ -331,7 +331,8 @@ impl Meaning {
         if !self.key.is_json() {
             return Err("the given key has no known schema".to_owned());
         }
-        self.key.is_decoded(&found, self.versions.values().chain([own]).map(|schema| &**schema))
+        let schemas = self.versions.values().chain([own]).map(|schema| &**schema);
+        self.key.is_decoded(&found, &Vec::from_iter(schemas))
     }
 }
 
