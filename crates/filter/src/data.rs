@@ -1,14 +1,15 @@
 //! What a term sees of a key or a value: plain bytes, data with a schema as JSON, or a number of Java's serializers.
 
 use std::borrow::Cow;
+use std::fmt;
 use std::sync::Arc;
 
 use kalda_records::RecordView;
 use kalda_schemas::{Absence, Catalog, Framed, LIKELY_IDS, Schema, SchemaId, Side};
 
+use crate::equality::{Equality, Found};
 use crate::java;
 use crate::json_term::JsonTerm;
-use crate::named::Named;
 
 /// A record, wherever it was read.
 pub trait Record {
@@ -37,10 +38,19 @@ impl Record for RecordView<'_> {
 /// Whether a record matches depends on a schema that the catalog lacks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NoSchema {
-    /// The id in the record.
-    pub id: SchemaId,
+    /// The id in the record. `None` stands for the versions of the subject of the keys.
+    pub id: Option<SchemaId>,
     /// Why it is lacking.
     pub absence: Absence,
+}
+
+impl fmt::Display for NoSchema {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.id {
+            Some(id) => write!(out, "the schema {id}"),
+            None => out.write_str("the versions of the key's schema"),
+        }
+    }
 }
 
 /// Whether a test applies. `None` if it cannot be evaluated with any schema.
@@ -49,6 +59,8 @@ pub(crate) type Applies = Result<Option<bool>, NoSchema>;
 /// A key or a value that is not null.
 pub(crate) struct Data<'a> {
     pub(crate) bytes: &'a [u8],
+    side: Side,
+    framed: Option<Framed<'a>>,
     form: Form<'a>,
     /// That of a decoded form, if it was needed.
     schema: Option<Arc<Schema>>,
@@ -102,8 +114,10 @@ impl<'a> Data<'a> {
         json_bytes_max: usize,
     ) -> Option<Self> {
         let bytes = record.data(side)?;
-        let mut data = Self { bytes, form: Form::Plain, schema: None, json_bytes_max };
-        let Some(framed) = framed(record, side, bytes) else {
+        let framed = framed(record, side, bytes);
+        let mut data =
+            Self { bytes, side, framed, form: Form::Plain, schema: None, json_bytes_max };
+        let Some(framed) = framed else {
             return Some(data);
         };
         // An object or an array of JSON Schema needs no registry. Avro and Protobuf read `{` and `[` as negative.
@@ -123,19 +137,40 @@ impl<'a> Data<'a> {
             (Err(Absence::Unregistered), SchemaId::Number(id)) if !LIKELY_IDS.contains(&id) => {
                 Form::Unfit
             }
-            (Err(absence), id) => Form::Lacking(NoSchema { id, absence }),
+            (Err(absence), id) => Form::Lacking(NoSchema { id: Some(id), absence }),
         };
         Some(data)
     }
 
     /// Whether this is what a user has named.
-    pub(crate) fn is(&self, named: &Named, is_of_number: bool) -> Applies {
-        let Form::Decoded(_) = self.form else {
-            return self.test_text(is_of_number, |bytes| named.is_plain(bytes));
+    pub(crate) fn is(
+        &self,
+        wanted: &Equality,
+        is_of_number: bool,
+        catalog: &dyn Catalog,
+    ) -> Applies {
+        let (named, side) = (&wanted.named, self.side);
+        let (Form::Decoded(_), Some(framed)) = (&self.form, self.framed) else {
+            let tape = named.json_of(self.bytes).filter(|_| !named.is_text_of(self.bytes));
+            return match (tape, &self.form) {
+                (Some(tape), Form::Plain) => {
+                    let found = Found { json: tape.root(), side, schema: None, type_name: "" };
+                    wanted.holds(found, catalog).map(Some)
+                }
+                _ => self.test_text(is_of_number, |bytes| named.is_text_of(bytes)),
+            };
         };
-        Ok(self
-            .json()
-            .and_then(|json| named.is_decoded(json, self.schema.as_deref().as_slice()).ok()))
+        let Some(tape) = self.json().and_then(|json| kalda_json::borrow(json).ok()) else {
+            return Ok(None);
+        };
+        // JSON needs its schema only for the defaults.
+        let for_defaults =
+            || named.overlaps(tape.root()).then(|| catalog.find(framed.id, side).ok());
+        let schema = self.schema.clone().or_else(|| for_defaults().flatten());
+        let type_name =
+            self.schema.as_ref().map_or("", |it| it.type_name(framed.position, framed.data));
+        let found = Found { json: tape.root(), side, schema: schema.as_ref(), type_name };
+        wanted.holds(found, catalog).map(Some)
     }
 
     /// Tests the text that a user sees. `is_of_number` says that the test looks for a number.

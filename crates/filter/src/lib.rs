@@ -7,6 +7,7 @@ mod json_term;
 mod words;
 
 mod data;
+mod equality;
 pub mod java;
 mod mistakes;
 pub mod named;

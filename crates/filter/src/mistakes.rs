@@ -96,11 +96,13 @@ fn of_term(word: &Word, subject: Subject<'_>, purpose: Purpose) -> Option<String
         }
         _ if let Some((sign, own)) = foreign => write(&format!("{own}{}", &rest[sign.len()..])),
         (Subject::Data(_) | Subject::Header(_), "==") => write(&format!("={operand}")),
+        _ if in_apostrophes.is_some_and(|text| text.starts_with(['{', '['])) => {
+            "Write JSON without apostrophes".to_owned()
+        }
         _ if let Some(text) = in_apostrophes => write(&format!("{operator}\"{text}\"")),
-        // The quotation marks within JSON are lost.
-        (Subject::Data(side), _) if quoted_at.is_some() && operand.starts_with(['{', '[']) => {
-            let root = if side == Side::Key { "key" } else { "$" };
-            format!("Write {minus}{root}.NAME=VALUE for each field")
+        // Only valid JSON keeps its quotation marks.
+        _ if quoted_at.is_some() && operand.starts_with(['{', '[']) => {
+            "Correct its JSON, or put a text in quotation marks".to_owned()
         }
         _ => return None,
     })

@@ -97,7 +97,7 @@ impl Query {
                     let mut all = record.header_pairs();
                     Ok(Some(all.any(|(key, value)| key == name.as_bytes() && text.matches(value))))
                 }
-                (Test::Text(_, text), Some(data)) => text.applies_to(data),
+                (Test::Text(_, text), Some(data)) => text.applies_to(data, catalog),
                 (Test::Json(_, json), Some(data)) => {
                     data.test_json(json.is_of_number(), |text| json.matches(text))
                 }

@@ -1,15 +1,15 @@
 //! One term: what it looks at, and how it compares.
 
 use kalda_json::Decimal;
-use kalda_schemas::Side;
+use kalda_schemas::{Catalog, Side};
 use regex::bytes::{Regex, RegexBuilder};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::Word;
 use crate::data::{Applies, Data};
+use crate::equality::Equality;
 use crate::json_term::JsonTerm;
-use crate::named::Named;
 use crate::query::Purpose;
 use crate::words::{Parts, Subject};
 
@@ -31,7 +31,7 @@ pub(crate) enum Test {
 #[derive(Clone, Debug)]
 pub(crate) enum Text {
     Any,
-    Equals(Named),
+    Equals(Equality),
     Begins(String),
     /// In any case.
     Contains(String, Regex),
@@ -118,7 +118,7 @@ fn milliseconds(text: &str) -> Result<i64, String> {
 impl Text {
     /// Reads an operator with its operand. `None` if the operator does not compare texts.
     fn parse(text: &str) -> Result<Option<Self>, String> {
-        let equals = text.strip_prefix('=').map(|rest| Self::Equals(Named::of_text(rest)));
+        let equals = text.strip_prefix('=').map(|rest| Self::Equals(Equality::new(rest)));
         let begins = text.strip_prefix("^=").map(|rest| Self::Begins(rest.to_owned()));
         let contains = text.strip_prefix('~').map(Self::containing).transpose()?;
         Ok(equals.or(begins).or(contains).or(text.is_empty().then_some(Self::Any)))
@@ -131,16 +131,18 @@ impl Text {
     pub(crate) fn matches(&self, bytes: &[u8]) -> bool {
         match self {
             Self::Any => true,
-            Self::Equals(named) => named.text().is_some_and(|text| bytes == text.as_bytes()),
+            Self::Equals(wanted) => {
+                wanted.named.text().is_some_and(|text| bytes == text.as_bytes())
+            }
             Self::Begins(text) => bytes.starts_with(text.as_bytes()),
             Self::Contains(_, regex) => regex.is_match(bytes),
         }
     }
 
-    pub(crate) fn applies_to(&self, data: &Data<'_>) -> Applies {
+    pub(crate) fn applies_to(&self, data: &Data<'_>, catalog: &dyn Catalog) -> Applies {
         let wanted = match self {
             Self::Any => "",
-            Self::Equals(named) => named.text().unwrap_or_default(),
+            Self::Equals(wanted) => wanted.named.text().unwrap_or_default(),
             Self::Begins(text) | Self::Contains(text, _) => text,
         };
         let is_long =
@@ -150,7 +152,7 @@ impl Text {
         }
         let is_of_number = data.bytes.len() == 8 && Decimal::parse(wanted).is_some();
         match self {
-            Self::Equals(named) => data.is(named, is_of_number),
+            Self::Equals(wanted) => data.is(wanted, is_of_number, catalog),
             _ => data.test_text(is_of_number, |bytes| self.matches(bytes)),
         }
     }

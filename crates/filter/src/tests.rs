@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use kalda_model::Offset;
 use kalda_records::{BatchBuilder, BatchIter, BatchOptions, BatchView, NewHeader, RecordView};
-use kalda_schemas::{Absence, Catalog, Format, Framed, NoCatalog, Schema, SchemaId, Side, Style};
+use kalda_schemas::{
+    Absence, Catalog, Format, Framed, NoCatalog, Schema, SchemaId, Side, Style, Versions,
+};
 
 use crate::{Ending, Filter, NoSchema, Query, Shown};
 
@@ -31,6 +33,24 @@ impl Catalog for Registry {
         let SchemaId::Number(id @ 1..=4) = id else { return Err(Absence::Unregistered) };
         let (format, text) = SCHEMAS[id as usize - 1];
         Ok(Schema::parse(format, text, &[]).unwrap().into())
+    }
+
+    fn key_versions(&self) -> Option<Versions> {
+        Some(Versions::default())
+    }
+}
+
+/// The versions of the keys, with the ids from 1 on.
+struct Subject(Versions);
+
+impl Catalog for Subject {
+    fn find(&self, id: SchemaId, _: Side) -> Result<Arc<Schema>, Absence> {
+        let SchemaId::Number(id) = id else { return Err(Absence::Unregistered) };
+        self.0.get(id as usize - 1).cloned().ok_or(Absence::Unregistered)
+    }
+
+    fn key_versions(&self) -> Option<Versions> {
+        Some(Arc::clone(&self.0))
     }
 }
 
@@ -85,6 +105,51 @@ fn a_key_is_the_same_in_each_spelling() {
 }
 
 #[test]
+fn a_key_is_found_in_the_versions_before_its_fields() {
+    let avro = |more: &str| {
+        format!(r#"{{"type":"record","name":"K","fields":[{{"name":"id","type":"long"}}{more}]}}"#)
+    };
+    let json = |more: &str| format!(r#"{{"properties":{{"id":{{}}{more}}}}}"#);
+    for (format, texts, old) in [
+        (
+            Format::Avro,
+            ["", r#",{"name":"r","type":"string","default":"eu"}"#].map(avro),
+            &b"\x02"[..],
+        ),
+        (Format::Json, ["", r#","r":{"default":"eu"}"#].map(json), br#"{"id":1}"#),
+    ] {
+        let parse = |text: &String| Arc::new(Schema::parse(format, text, &[]).unwrap());
+        let subject = Subject(texts.iter().map(parse).collect());
+        for key in [[&Framed::begin(1), old].concat(), br#"{"id": 1.0}"#.to_vec()] {
+            let finds = |terms| judge(terms, &key, b"", &subject).unwrap();
+            assert!(finds(r#"key={"id":1,"r":"eu"}"#) && !finds(r#"-key={"r": "eu", "id": 1}"#));
+            assert!(!finds(r#"key={"id":1,"r":"us"}"#) && !finds(r#"key={"id":2,"r":"eu"}"#));
+            assert!(judge(r#"-key={"id":1,"r":"eu"}"#, &key, b"", &NoCatalog).is_err());
+        }
+    }
+    let of_connect = br#"{"schema":{"type":"struct"},"payload":{"id":1}}"#;
+    assert!(matches(r#"key={"id":1} -value={"id":1}"#, of_connect, of_connect));
+    assert_eq!(judge(r#"key={"id":2}"#, br#"{"id":1}"#, b"", &NoCatalog), Ok(false));
+}
+
+#[test]
+fn json_in_a_term_keeps_its_quotation_marks() {
+    let value = br#"{"list":["a b","1"],"map":{"k":"]\""},"text":"[1]"}"#;
+    for (term, holds) in [
+        (r#"$.list=["a b", "1"]"#, true),
+        (r#"$.list = ["a b",1]"#, false),
+        (r#"$.map={"k":"]\""}"#, true),
+        (r#"$.map!={"k":"]\""}"#, false),
+        (r#"$.text=["1"]"#, false),
+        (r#"$.text="[1]""#, true),
+        (r#"value~["a b","1"]"#, true),
+    ] {
+        assert_eq!(matches(&format!("{term} $.list"), b"", value), holds, "{term}");
+        assert_eq!(matches(&format!("-{term}"), b"", value), !holds, "{term}");
+    }
+}
+
+#[test]
 fn a_term_means_the_same_in_all_encodings() {
     let new = r#"{"private":false,"total":0,"state":"NEW"}"#;
     let paid = r#"{"private":true,"total":120,"state":"PAID"}"#;
@@ -135,7 +200,7 @@ fn a_term_that_cannot_be_evaluated_matches_nothing() {
 #[test]
 fn only_a_term_that_needs_a_schema_lacks_it() {
     let (key, json) = (encoded(4, r#""ab""#), r#"{"private":true,"total":1,"state":"NEW"}"#);
-    let lack = |id, absence| Err(NoSchema { id: SchemaId::Number(id), absence });
+    let lack = |id, absence| Err(NoSchema { id: Some(SchemaId::Number(id)), absence });
     let without = |terms| judge(terms, &key, &encoded(1, json), &NoCatalog);
     assert_eq!(without("-$.private=true"), lack(1, Absence::Unavailable));
     assert_eq!(without("-key=42"), lack(4, Absence::Unavailable));
@@ -250,7 +315,9 @@ fn a_mistake_is_refused_with_the_right_spelling() {
         ("$.total >", "Add what it compares with"),
         ("key!=a", "-key=a"),
         ("key==a", "key=a"),
-        (r#"key={"id":1}"#, "key.NAME=VALUE"),
+        (r#"key={"id":}"#, "Correct its JSON"),
+        (r#"-$.a=["x""#, "Correct its JSON"),
+        (r#"$.a='["x"]'"#, "without apostrophes"),
         ("value>5", "$>5"),
         ("header:a!=b", "-header:a=b"),
         ("header:a>5", "header:a=5"),

@@ -102,7 +102,7 @@ pub(crate) fn joined(words: Vec<Word>) -> Vec<Word> {
     terms
 }
 
-/// Splits at spaces outside of quotation marks, and removes the marks.
+/// Splits at spaces outside of quotation marks, and removes the marks. A JSON object or array stays as it is.
 ///
 /// # Errors
 /// A quotation mark is not closed.
@@ -111,8 +111,18 @@ pub fn words(text: &str) -> Result<Vec<Word>, String> {
     let mut word = Word::default();
     let (mut is_quoted, mut has_word) = (false, false);
     let mut chars = text.chars();
-    while let Some(char) = chars.next() {
+    while let (rest, Some(char)) = (chars.as_str(), chars.next()) {
+        // Elsewhere, a bracket belongs to a path.
+        let is_operand = matches!(&*word.text, "" | "-") || word.text.ends_with(['=', '~']);
         match char {
+            '{' | '['
+                if !is_quoted
+                    && is_operand
+                    && let Some(json) = leading_json(rest) =>
+            {
+                word.text.push_str(json);
+                (chars, has_word) = (rest[json.len()..].chars(), true);
+            }
             '"' if is_quoted => is_quoted = false,
             '"' => (is_quoted, has_word, word.quoted_at) = (true, true, Some(word.text.len())),
             '\\' if is_quoted => word.text.extend(chars.next()),
@@ -132,4 +142,23 @@ pub fn words(text: &str) -> Result<Vec<Word>, String> {
     }
     words.extend(has_word.then_some(word));
     Ok(words)
+}
+
+/// The JSON object or array with which the text begins, if that is a whole word.
+fn leading_json(text: &str) -> Option<&str> {
+    let (mut depth, mut is_quoted, mut is_escaped) = (0_usize, false, false);
+    let end = text.bytes().position(|byte| {
+        match byte {
+            _ if std::mem::take(&mut is_escaped) => {}
+            b'\\' => is_escaped = true,
+            b'"' => is_quoted = !is_quoted,
+            b'{' | b'[' if !is_quoted => depth += 1,
+            b'}' | b']' if !is_quoted => depth -= 1,
+            _ => {}
+        }
+        depth == 0
+    })?;
+    let (json, rest) = text.split_at(end + 1);
+    (rest.chars().next().is_none_or(char::is_whitespace) && kalda_json::is_valid(json))
+        .then_some(json)
 }

@@ -360,8 +360,13 @@ impl Writer {
         let is_latest = wish.settings.rows == tables::Rows::Latest;
         let (end, lag) = (Instant::now() + TURN_MAX, reading::lags(logs, &before).values().sum());
         let has_changes = is_latest && lag > 0;
+        let (shapes, bad_rows) = (json_of::<Shapes>(table, SHAPES)?, BadRows::of(table, &before));
+        let mut converter =
+            Converter::new(wish, &self.registry, schema.clone(), bad_rows, shapes.clone())?;
         if has_changes {
             check_shows_updates(wish)?;
+            converter.load_key_defaults().await?;
+            index.follow(&converter.keys.defaults);
             index.list(table).await?;
             table.deletes.check_are_own()?;
         }
@@ -369,10 +374,7 @@ impl Writer {
         if has_changes && !index.fill(table, &self.scratch, end).await? {
             return Ok((Progress { rows: 0, lag }, None));
         }
-        let (shapes, bad_rows) = (json_of::<Shapes>(table, SHAPES)?, BadRows::of(table, &before));
         let forgotten: Forgotten = json_of(table, FORGOTTEN)?;
-        let mut converter =
-            Converter::new(wish, &self.registry, schema.clone(), bad_rows, shapes.clone())?;
         converter.late = Late::new(forgotten.clone());
         let mut rows = Rows { positions: before.clone(), ..Rows::default() };
         let reading = Reading::after(&self.client, wish, logs, &mut rows.positions)?;

@@ -15,7 +15,7 @@ use crate::envelope::{self, Event};
 use crate::files::{Finished, NewFile, Plan, Row};
 use crate::late::Late;
 use crate::latest::Keys;
-use crate::lookup::{self, Found, KeyJson, Lookup, NO_SCHEMA, SCHEMAS_MAX};
+use crate::lookup::{self, Found, Lookup, NO_SCHEMA, SCHEMAS_MAX};
 use crate::schema::Schema;
 use crate::state::BadRows;
 use crate::{Error, Result, Wish, pause};
@@ -80,8 +80,10 @@ pub(crate) struct Converter<'a> {
 #[derive(Clone, Copy)]
 struct Head<'a> {
     record: &'a ConsumedRecord,
-    key_json: &'a KeyJson,
+    key_json: Option<&'a str>,
     effect: Effect,
+    /// Whether an earlier turn has read the record, so that only its effect is wanted.
+    is_earlier: bool,
     flaw: Option<&'a str>,
     bytes: Option<&'a [u8]>,
     schema_id: Option<i64>,
@@ -180,6 +182,14 @@ impl<'a> Converter<'a> {
         })
     }
 
+    /// Lets the [`keys`](Self::keys) follow the defaults in their schemas.
+    pub(crate) async fn load_key_defaults(&mut self) -> Result<()> {
+        if self.own == Own::Schema {
+            self.keys.defaults = self.lookup.key_defaults().await?;
+        }
+        Ok(())
+    }
+
     /// Prepares the records that [`add`](Self::add) gets next.
     pub(crate) fn read_ahead(&mut self, records: &[ConsumedRecord]) {
         let (last, plans) = (self.last.as_ref(), &self.plans);
@@ -202,7 +212,7 @@ impl<'a> Converter<'a> {
     pub(crate) async fn add(&mut self, record: &ConsumedRecord) -> Result<()> {
         let (settings, value) = (&self.wish.settings, record.value.as_deref());
         let key_json = self.key_json(record).await?;
-        let head = Head::of(record, &key_json);
+        let head = Head::of(record, key_json.as_deref());
         let flaw = match (settings.mode, value) {
             (Mode::Schema, Some(value)) => match self.add_decoded(head, value).await? {
                 Ok(effect) => {
@@ -246,17 +256,23 @@ impl<'a> Converter<'a> {
     /// Compares the new rows with a record that an earlier turn has read.
     pub(crate) async fn on_earlier(&mut self, record: &ConsumedRecord) -> Result<()> {
         let key_json = self.key_json(record).await?;
-        self.keys.on_earlier(Head::of(record, &key_json).row(), &key_json.others);
+        let mut head = Head { is_earlier: true, ..Head::of(record, key_json.as_deref()) };
+        // A tombstone need not follow Debezium's event for a deleted row.
+        if let (Envelope::Debezium, Some(value)) = (self.wish.settings.envelope, &record.value)
+            && self.keys.has(head.row())
+            && let Ok(effect) = self.add_decoded(head, value).await?
+        {
+            head.effect = effect;
+        }
+        self.keys.on_earlier(head.row());
         Ok(())
     }
 
-    pub(crate) async fn key_json(&mut self, record: &ConsumedRecord) -> Result<KeyJson> {
+    pub(crate) async fn key_json(&mut self, record: &ConsumedRecord) -> Result<Option<String>> {
         match record.key.as_deref().and_then(|key| self.self_described(key)) {
-            Some(key) => {
-                Ok(KeyJson { own: Some(key.payload.root().to_string()), others: Vec::new() })
-            }
+            Some(key) => Ok(Some(key.payload.root().to_string())),
             None if self.own == Own::Schema => self.lookup.key(record).await,
-            None => Ok(KeyJson::default()),
+            None => Ok(None),
         }
     }
 
@@ -285,7 +301,7 @@ impl<'a> Converter<'a> {
             None => {}
         }
         if self.wish.settings.rows == Rows::Latest {
-            self.keys.add(head.row(), &head.key_json.others);
+            self.keys.add(head.row());
             self.late.on_row(head.row());
         }
     }
@@ -300,7 +316,8 @@ impl<'a> Converter<'a> {
     async fn add_decoded(&mut self, head: Head<'_>, value: &[u8]) -> Result<Result<Effect, Flaw>> {
         if let Some(own) = self.self_described(value) {
             let (brought, payload) = (self.lookup.of_self_described(&own), own.payload.root());
-            if let Some(column) = brought.schema.replaced_null(payload) {
+            if let Some(column) = brought.schema.replaced_null(payload).filter(|_| !head.is_earlier)
+            {
                 let why = format!(
                     "Connect writes the default of {column} in place of NULL. Set the connector's value.converter.replace.null.with.default=false"
                 );
@@ -349,6 +366,9 @@ impl<'a> Converter<'a> {
             self.plans.insert((found.id, message), plan);
         }
         let mut effect = self.read(head, found, message, data);
+        if head.is_earlier {
+            return Ok(effect);
+        }
         // The bytes keep the digits that a double lacks.
         if effect.is_ok() && self.cells.is_rounded {
             let bytes = head.record.value.as_deref();
@@ -496,9 +516,10 @@ impl<'a> Converter<'a> {
 }
 
 impl<'a> Head<'a> {
-    fn of(record: &'a ConsumedRecord, key_json: &'a KeyJson) -> Self {
+    fn of(record: &'a ConsumedRecord, key_json: Option<&'a str>) -> Self {
         let effect = if record.value.is_some() { Effect::Set } else { Effect::Delete };
-        Self { record, key_json, effect, flaw: None, bytes: None, schema_id: None, type_name: None }
+        let (flaw, bytes, schema_id, type_name) = Default::default();
+        Self { record, key_json, effect, is_earlier: false, flaw, bytes, schema_id, type_name }
     }
 
     fn row(self) -> Row<'a> {
@@ -506,7 +527,7 @@ impl<'a> Head<'a> {
         Row {
             place: Some((record.partition.partition, record.offset.0)),
             key: record.key.as_deref(),
-            key_json: self.key_json.own.as_deref().map(str::as_bytes),
+            key_json: self.key_json.map(str::as_bytes),
             timestamp: record.timestamp.checked_mul(1000).filter(|_| record.timestamp != -1),
             value: self.bytes,
             is_tombstone: self.effect == Effect::Delete,

@@ -1,7 +1,11 @@
 //! Keeps one row for each key. A commit deletes the rows that its records replace, and finds them in the [`Index`].
 
+use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 use std::ops::RangeInclusive;
+
+use kalda_inspect::named::standard_name;
+use kalda_schemas::Defaults;
 
 use crate::Result;
 use crate::commit::Change;
@@ -24,6 +28,7 @@ const ENTRY_BYTES: usize = 128;
 /// Keys are equal if they share one of their [`names`]. No result depends on the order of the map.
 #[derive(Default)]
 pub(crate) struct Keys {
+    pub(crate) defaults: Defaults,
     by_name: HashMap<Box<[u8]>, usize>,
     newest: Vec<Newest>,
     /// For keys with records in several partitions of this turn: the index in `newest`, and each partition.
@@ -59,23 +64,23 @@ impl Newest {
     }
 }
 
-/// The bytes of a key, and what a user sees of it: its JSON, and a string without its quotation marks.
+/// The bytes of a key, and the name of what a user sees of it.
 pub(crate) fn names<'a>(
     key: Option<&'a [u8]>,
     json: Option<&'a [u8]>,
-    others: &'a [String],
-) -> impl Iterator<Item = &'a [u8]> {
-    let bare = |json: &'a [u8]| json.strip_circumfix(b"\"", b"\"").unwrap_or(json);
-    key.into_iter().chain(json.into_iter().chain(others.iter().map(String::as_bytes)).map(bare))
+    defaults: &Defaults,
+) -> [Option<Cow<'a, [u8]>>; 2] {
+    let shown = json.and_then(|json| standard_name(json, defaults));
+    [key.map(Cow::from), shown.filter(|shown| key != Some(shown)).map(Cow::from)]
 }
 
 impl Keys {
-    /// `others` is the JSON of the key in other versions of its schema.
-    pub(crate) fn add(&mut self, row: Row<'_>, others: &[String]) {
+    pub(crate) fn add(&mut self, row: Row<'_>) {
         if row.key.is_none() {
             return;
         }
-        let known = names(row.key, row.key_json, others).find_map(|name| self.by_name.get(name));
+        let names = names(row.key, row.key_json, &self.defaults);
+        let known = names.iter().flatten().find_map(|name| self.by_name.get(&**name));
         let (new, at) = (Newest::of(row), known.copied().unwrap_or(self.newest.len()));
         if let Some(known) = self.newest.get(at).filter(|known| known.place.0 != new.place.0) {
             self.scattered.extend([(at, known.place.0), (at, new.place.0)]);
@@ -85,18 +90,18 @@ impl Keys {
             Some(_) => {}
             None => self.newest.push(new),
         }
-        for name in names(row.key, row.key_json, others) {
-            if !self.by_name.contains_key(name) {
-                self.by_name.insert(name.into(), at);
+        for name in names.into_iter().flatten() {
+            if !self.by_name.contains_key(&*name) {
                 self.bytes += name.len() + ENTRY_BYTES;
+                self.by_name.insert(name.into(), at);
             }
         }
     }
 
     /// An earlier turn has read the record of this row. The records of a partition come in their order.
-    pub(crate) fn on_earlier(&mut self, row: Row<'_>, others: &[String]) {
-        let known = names(row.key, row.key_json, others).filter_map(|name| self.by_name.get(name));
-        for at in known {
+    pub(crate) fn on_earlier(&mut self, row: Row<'_>) {
+        let names = names(row.key, row.key_json, &self.defaults);
+        for at in names.iter().flatten().filter_map(|name| self.by_name.get(&**name)) {
             let pair = (*at, row.partition());
             let deletes = row.is_tombstone && Newest::of(row).follows(self.newest[*at]);
             match deletes && !self.scattered.contains(&pair) {
@@ -106,12 +111,13 @@ impl Keys {
         }
     }
 
-    pub(crate) fn is_full(&self) -> bool {
-        self.bytes >= KEYS_BYTES_MAX
+    pub(crate) fn has(&self, row: Row<'_>) -> bool {
+        let names = names(row.key, row.key_json, &self.defaults);
+        names.iter().flatten().any(|name| self.by_name.contains_key(&**name))
     }
 
-    fn find(&self, row: Row<'_>) -> Option<usize> {
-        names(row.key, row.key_json, &[]).find_map(|name| self.by_name.get(name)).copied()
+    pub(crate) fn is_full(&self) -> bool {
+        self.bytes >= KEYS_BYTES_MAX
     }
 
     /// The rows of the table that must go. Where the table has the newer row, the new rows of its key go instead.
@@ -132,7 +138,7 @@ impl Keys {
 
     /// Whether a new row must go.
     fn drops(&self, row: Row<'_>) -> bool {
-        self.find(row).is_some_and(|at| {
+        row.key.and_then(|key| self.by_name.get(key)).is_some_and(|&at| {
             let (newest, mut tombstones) = (self.newest[at], self.deleted.range(pairs_of(at)));
             newest.is_outdated || Some(newest.place) != row.place || tombstones.next().is_some()
         })
@@ -159,8 +165,9 @@ impl Table<'_> {
         known: DeleteFiles,
     ) -> Result<Change> {
         let is_tombstone = |row: Row<'_>| row.is_tombstone && row.key.is_some();
+        let defaults = std::mem::take(&mut keys.defaults);
         let mut is_spent = |row: Row<'_>| {
-            let is_spent = is_tombstone(row) && !unread.may_have(row);
+            let is_spent = is_tombstone(row) && !unread.may_have(row, &defaults);
             if is_spent {
                 forgotten.add(row);
             }

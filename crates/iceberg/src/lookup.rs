@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kalda_client::ConsumedRecord;
-use kalda_inspect::named;
+use kalda_inspect::named::shown_json;
 use kalda_inspect::schema_ids::ids_of;
 use kalda_inspect::schemas::{SchemaError, Schemas};
 use kalda_schemas::{
-    ConnectSchema, Format, Framed, Guid, Schema, SchemaId, SelfDescribed, Side, Style, percent,
+    ConnectSchema, Defaults, Format, Framed, Guid, Schema, SchemaId, SelfDescribed, Side, Style,
+    percent,
 };
 
 use crate::{Error, Result};
@@ -31,8 +32,8 @@ pub(crate) struct Lookup<'a> {
     /// Or why there is none. `None` stands for the values without an id.
     values: BTreeMap<Option<SchemaId>, Result<Arc<Found>, String>>,
     keys: BTreeMap<SchemaId, Option<KeySchema>>,
-    #[expect(clippy::option_option, reason = "not asked yet, or no subject")]
-    key_versions: Option<Option<Vec<KeySchema>>>,
+    /// `None` until the registry has said so.
+    has_key_subject: Option<bool>,
     /// The schemas that records have brought along, by their text.
     brought: BTreeMap<String, Arc<Brought>>,
     brought_count: u128,
@@ -55,27 +56,16 @@ impl KeySchema {
         })
     }
 
-    /// The JSON of a key in each version of its type.
-    fn in_other_versions(&self, key: Framed<'_>, versions: &[Self]) -> Vec<String> {
-        let is_first_message = self.schema.later_message(key.position, key.data).is_none();
-        let Some(json) = named::decode(&self.schema, key).ok().filter(|_| is_first_message) else {
-            return Vec::new();
-        };
-        let versions =
-            Vec::from_iter(versions.iter().filter(|version| version.other_type == self.other_type));
-        let schemas = Vec::from_iter(versions.iter().map(|version| &*version.schema));
-        let encoded = versions.iter().zip(named::in_versions(&json, &schemas));
-        encoded.filter_map(|(version, data)| version.json(None, &data.ok()?)).collect()
+    /// Adds its defaults at the paths that [`Self::json`] gives their fields.
+    fn add_defaults(&self, all: &mut Defaults) {
+        for (name, position) in self.schema.messages() {
+            let is_first = position == [0];
+            match if is_first { self.other_type.as_deref() } else { Some(name) } {
+                Some(name) => all.of_field(name).add(&self.schema, &position),
+                None => all.add(&self.schema, &position),
+            }
+        }
     }
-}
-
-/// What a key reads as.
-#[derive(Default)]
-pub(crate) struct KeyJson {
-    /// For the column.
-    pub(crate) own: Option<String>,
-    /// What rows of the same key have there, if other versions of its schema have written them.
-    pub(crate) others: Vec<String>,
 }
 
 /// The schema of a value.
@@ -105,14 +95,14 @@ pub(crate) fn framed<'a>(
 
 impl<'a> Lookup<'a> {
     pub(crate) fn new(registry: &'a Schemas, topic: &'a str) -> Self {
-        let (values, keys, key_versions, brought, brought_count) = Default::default();
+        let (values, keys, has_key_subject, brought, brought_count) = Default::default();
         Self {
             registry,
             topic,
             expects_registry: false,
             values,
             keys,
-            key_versions,
+            has_key_subject,
             brought,
             brought_count,
         }
@@ -160,15 +150,16 @@ impl<'a> Lookup<'a> {
     }
 
     /// The key as JSON, unless it is plain text or bytes.
-    pub(crate) async fn key(&mut self, record: &ConsumedRecord) -> Result<KeyJson> {
-        let Some(key) = record.key.as_deref() else { return Ok(KeyJson::default()) };
-        let plain = || KeyJson { own: named::shown_json(key), others: Vec::new() };
-        let Some(framed) = framed(record, key, Side::Key) else { return Ok(plain()) };
-        if self.key_versions.is_none() {
-            self.key_versions = Some(Box::pin(self.load_key_versions()).await?);
+    pub(crate) async fn key(&mut self, record: &ConsumedRecord) -> Result<Option<String>> {
+        let Some(key) = record.key.as_deref() else { return Ok(None) };
+        let Some(framed) = framed(record, key, Side::Key) else { return Ok(shown_json(key)) };
+        if self.has_key_subject.is_none() {
+            self.has_key_subject = Some(Box::pin(self.latest(Side::Key)).await?.is_some());
         }
         // A number of eight bytes begins like an id.
-        let Some(Some(versions)) = &self.key_versions else { return Ok(plain()) };
+        if self.has_key_subject == Some(false) {
+            return Ok(shown_json(key));
+        }
         if !self.keys.contains_key(&framed.id) {
             if self.keys.len() >= SCHEMAS_MAX {
                 self.keys.clear();
@@ -176,29 +167,25 @@ impl<'a> Lookup<'a> {
             let schema = Box::pin(self.key_schema(framed.id)).await?;
             self.keys.insert(framed.id, schema);
         }
-        let Some(schema) = &self.keys[&framed.id] else { return Ok(plain()) };
-        let Some(own) = schema.json(framed.position, framed.data) else { return Ok(plain()) };
-        let others = if versions.len() > 1 {
-            schema.in_other_versions(framed, versions)
-        } else {
-            Vec::new()
-        };
-        Ok(KeyJson { own: Some(own), others })
+        let schema = self.keys[&framed.id].as_ref();
+        let json = schema.and_then(|schema| schema.json(framed.position, framed.data));
+        Ok(json.or_else(|| shown_json(key)))
     }
 
-    /// `None` without a subject for the keys.
-    async fn load_key_versions(&self) -> Result<Option<Vec<KeySchema>>> {
-        if self.latest(Side::Key).await?.is_none() {
-            return Ok(None);
+    /// What the missing fields of the keys stand for.
+    pub(crate) async fn key_defaults(&self) -> Result<Defaults> {
+        let mut all = Defaults::default();
+        // Plain keys need no registry, and no right to their subject. The first other key asks again.
+        match self.registry.call(&format!("{}/latest", self.versions(Side::Key)), None).await {
+            Err(error) if error.is_off() || matches!(error.status(), 403 | 404) => return Ok(all),
+            latest => drop(latest.map_err(|error| unavailable(&error))?),
         }
-        let mut all = Vec::new();
-        for id in ids_of(self.registry, self.topic, Side::Key)
-            .await
-            .map_err(|error| unavailable(&error))?
-        {
-            all.extend(self.key_schema(SchemaId::Number(id)).await?);
+        let ids = ids_of(self.registry, self.topic, Side::Key).await;
+        for id in ids.map_err(|error| unavailable(&error))? {
+            let version = self.key_schema(SchemaId::Number(id)).await?;
+            version.inspect(|version| version.add_defaults(&mut all));
         }
-        Ok(Some(all))
+        Ok(all)
     }
 
     async fn key_schema(&self, id: SchemaId) -> Result<Option<KeySchema>> {

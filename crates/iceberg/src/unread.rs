@@ -8,6 +8,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use kalda_client::Client;
+use kalda_schemas::Defaults;
 use tokio::time::timeout;
 
 use crate::Result;
@@ -62,9 +63,8 @@ impl Unread {
     }
 
     /// Whether another partition than that of the row may have its key.
-    pub(crate) fn may_have(&self, row: Row<'_>) -> bool {
-        let known = names(row.key, row.key_json, &[])
-            .map(hash)
+    pub(crate) fn may_have(&self, row: Row<'_>, defaults: &Defaults) -> bool {
+        let known = hashes(row.key, row.key_json, defaults)
             .flat_map(|hash| self.keys.range((hash, 0)..=(hash, i32::MAX)).map(|it| &it.1));
         self.unknown.iter().chain(known).any(|it| Some(*it) != row.place.map(|place| place.0))
     }
@@ -73,12 +73,9 @@ impl Unread {
         while let Some(records) = reading.next().await? {
             for record in &records {
                 let json = converter.key_json(record).await?;
-                let all = names(
-                    record.key.as_deref(),
-                    json.own.as_deref().map(str::as_bytes),
-                    &json.others,
-                );
-                self.keys.extend(all.map(|name| (hash(name), record.partition.partition)));
+                let (key, json) = (record.key.as_deref(), json.as_deref().map(str::as_bytes));
+                let all = hashes(key, json, &converter.keys.defaults);
+                self.keys.extend(all.map(|hash| (hash, record.partition.partition)));
             }
             reading.on_read(&mut Positions::new())?;
         }
@@ -86,6 +83,12 @@ impl Unread {
     }
 }
 
-fn hash(name: &[u8]) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::new().hash_one(name)
+/// One for each of the [`names`] of a key.
+fn hashes<'a>(
+    key: Option<&'a [u8]>,
+    json: Option<&'a [u8]>,
+    defaults: &Defaults,
+) -> impl Iterator<Item = u64> + use<'a> {
+    let all = names(key, json, defaults).into_iter().flatten();
+    all.map(|name| BuildHasherDefault::<DefaultHasher>::new().hash_one(name))
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use kalda_client::ConsumedRecord;
 use kalda_filter::java::{self, reads_as_text};
-use kalda_filter::named::{Named, decode, encode, in_versions, standard_spelling};
+use kalda_filter::named::{Encoding, Named, Sought, standard_spelling};
 use kalda_json::Value;
 use kalda_schemas::{Format, Framed, LIKELY_IDS, Schema, SchemaId, Side};
 
@@ -33,9 +33,11 @@ pub enum Key<'a> {
 pub struct Meaning {
     topic: String,
     given: Vec<u8>,
-    key: Named,
-    /// The schemas of the topic's keys.
-    versions: BTreeMap<i32, Arc<Schema>>,
+    key: Sought,
+    /// The schemas of the topic's keys with their ids, the oldest first.
+    versions: Vec<(i32, Arc<Schema>)>,
+    /// The key for the records whose schema is none of these.
+    foreign: BTreeMap<SchemaId, Sought>,
     spellings: BTreeMap<Vec<u8>, Chance>,
     /// The forms of the keys in the records so far.
     forms: BTreeSet<Form>,
@@ -94,13 +96,13 @@ impl Meaning {
     /// The registry does not respond, or hides the subject. It may be off.
     pub async fn of(schemas: &Schemas, topic: &str, key: Key<'_>) -> Result<Self, SchemaError> {
         let framed = Framed::read(key.bytes(), None);
-        let (mut versions, mut unusable) = (BTreeMap::new(), None);
+        let (mut versions, mut unusable) = (Vec::new(), None);
         if matches!(key, Key::Text(_)) || framed.is_some() {
             let mut ids = ids_of(schemas, topic, Side::Key).await?;
-            ids.extend(likely_id(key.bytes()));
+            ids.extend(likely_id(key.bytes()).filter(|id| !ids.contains(id)));
             for id in ids {
                 match schemas.with_id(SchemaId::Number(id), topic, Side::Key).await {
-                    Ok(schema) => _ = versions.insert(id, schema),
+                    Ok(schema) => versions.push((id, schema)),
                     Err(error) if error.is_off() || error.status() == 404 => {}
                     Err(error) if error.status() >= 500 => return Err(error),
                     Err(error) => unusable = Some(error),
@@ -110,12 +112,19 @@ impl Meaning {
         Ok(Self { unusable, ..Self::with(topic, key, versions) })
     }
 
-    fn with(topic: &str, key: Key<'_>, versions: BTreeMap<i32, Arc<Schema>>) -> Self {
+    fn with(topic: &str, key: Key<'_>, versions: Vec<(i32, Arc<Schema>)>) -> Self {
+        let named = match key {
+            Key::Text(text) => Named::of_text(text),
+            Key::Bytes(bytes) => {
+                Named::of_decoded(decode_with_version(&versions, bytes).as_deref())
+            }
+        };
         let mut meaning = Self {
             topic: topic.to_owned(),
             given: key.bytes().to_vec(),
-            key: Named::default(),
+            key: named.among(versions.iter().map(|(_, schema)| schema)),
             versions,
+            foreign: BTreeMap::new(),
             spellings: [(key.bytes().to_vec(), Chance::Certain)].into(),
             forms: BTreeSet::new(),
             named: BTreeMap::new(),
@@ -123,11 +132,8 @@ impl Meaning {
             misfit: None,
             undecoded: None,
         };
-        match key {
-            Key::Text(text) => meaning.add_text(text),
-            Key::Bytes(bytes) => {
-                meaning.key = Named::of_decoded(meaning.decode_with_version(bytes).as_deref())
-            }
+        if let Key::Text(text) = key {
+            meaning.add_text(text);
         }
         meaning.add_encodings();
         meaning
@@ -140,14 +146,14 @@ impl Meaning {
     /// Whether the topic can have the key in other bytes than the given ones.
     #[must_use]
     pub fn has_spellings(&self) -> bool {
-        likely_id(&self.given).is_some() || self.key.is_json()
+        likely_id(&self.given).is_some() || self.is_json()
     }
 
     /// Whether only records can show all spellings, whatever other keys the topic has.
     #[must_use]
     pub fn needs_records(&self) -> bool {
         likely_id(&self.given).is_some()
-            || self.key.is_json() && !self.versions.is_empty()
+            || self.is_json() && !self.versions.is_empty()
             || self.needs_all_keys()
     }
 
@@ -155,7 +161,7 @@ impl Meaning {
     /// with several parts has endless spellings.
     pub(crate) fn needs_all_keys(&self) -> bool {
         let is_ambiguous = |chance: &Chance| matches!(chance, Chance::Ambiguous(Form::Number(_)));
-        self.key.text().is_some() && self.key.is_structured()
+        self.key.named().text().is_some() && self.key.named().is_structured()
             || self.spellings.values().any(is_ambiguous)
     }
 
@@ -242,9 +248,8 @@ impl Meaning {
         let is_wanted = |bytes: &[u8], chance: Chance| match chance {
             Chance::Certain => true,
             // A long can begin like a schema id that the topic uses. Then only a decoded record counts.
-            Chance::Usual => id_of(bytes).is_none_or(|id| {
-                self.versions.contains_key(&id) || !self.forms.contains(&Form::Framed(id))
-            }),
+            Chance::Usual => id_of(bytes)
+                .is_none_or(|id| self.has_version(id) || !self.forms.contains(&Form::Framed(id))),
             Chance::With(form) | Chance::Ambiguous(form) => self.forms.contains(&form),
             Chance::Rare => false,
         };
@@ -272,10 +277,9 @@ impl Meaning {
     }
 
     fn add_text(&mut self, text: &str) {
-        self.key = Named::of_text(text);
-        let quoted = Value::from(text).to_string();
-        if self.key.values().any(|json| json == quoted) {
-            self.add(quoted.into(), Chance::With(Form::Quoted));
+        let string = Value::from(text);
+        if self.key.named().values().contains(&string) {
+            self.add(string.to_string().into(), Chance::With(Form::Quoted));
         }
         // By this one, tables find the spellings that the log has lost.
         if let Some(bytes) = standard_spelling(text.as_bytes()) {
@@ -286,54 +290,67 @@ impl Meaning {
             if reads_as_text(&bytes) {
                 let form = Form::Number(bytes.len());
                 self.add(bytes, Chance::Ambiguous(form));
-            } else if self.decode_with_version(&bytes).is_none() {
+            } else if decode_with_version(&self.versions, &bytes).is_none() {
                 self.add(bytes, Chance::Usual);
             }
         }
     }
 
     fn add_encodings(&mut self) {
-        let (mut all, mut misfit) = (Vec::new(), None);
-        let versions = Vec::from_iter(self.versions.values().map(|schema| &**schema));
-        for value in self.key.values() {
-            for ((id, schema), data) in self.versions.iter().zip(in_versions(value, &versions)) {
-                let names = schema.record_names();
-                let others = names.iter().filter_map(|name| schema.position(name).ok());
-                for position in others.filter(|it| *it != [0]) {
-                    let data = encode(schema, &position, value).ok();
-                    all.extend(data.map(|it| ([Framed::begin(*id), it].concat(), Chance::Rare)));
-                }
-                match data {
-                    Ok(data) => all.extend(both_forms(*id, schema.format(), &data)),
-                    Err(why) => _ = misfit.get_or_insert(why),
-                }
+        let encodings = self.key.encodings();
+        self.misfit = encodings.as_ref().err().cloned();
+        for Encoding { version, is_later_message, data } in encodings.unwrap_or_default() {
+            let (id, format) = (self.versions[version].0, self.versions[version].1.format());
+            if is_later_message {
+                self.add([Framed::begin(id), data].concat(), Chance::Rare);
+                continue;
+            }
+            for (bytes, chance) in both_forms(id, format, &data) {
+                self.add(bytes, chance);
             }
         }
-        self.misfit = misfit.filter(|_| all.is_empty());
-        all.into_iter().for_each(|(bytes, chance)| self.add(bytes, chance));
     }
 
-    fn decode_with_version(&self, key: &[u8]) -> Option<String> {
-        decode(self.versions.get(&id_of(key)?)?, Framed::read(key, None)?).ok()
+    /// Whether the key stands for any JSON. Bytes without a known schema do not.
+    fn is_json(&self) -> bool {
+        !self.key.named().values().is_empty()
+    }
+
+    fn has_version(&self, id: i32) -> bool {
+        self.versions.iter().any(|(known, _)| *known == id)
     }
 
     /// Whether a key that begins like a schema id has one.
     fn has_id(&self, key: &[u8], id: SchemaId) -> bool {
         let SchemaId::Number(id) = id else { return true };
-        likely_id(key).is_some()
-            || self.versions.contains_key(&id)
-            || self.forms.contains(&Form::Framed(id))
+        likely_id(key).is_some() || self.has_version(id) || self.forms.contains(&Form::Framed(id))
     }
 
-    fn compare(&self, framed: Framed<'_>) -> Result<bool, String> {
+    fn compare(&mut self, framed: Framed<'_>) -> Result<bool, String> {
         let own = self.named[&framed.id].as_ref().map_err(ToString::to_string)?;
         let found = decode(own, framed)?;
-        if !self.key.is_json() {
+        if !self.is_json() {
             return Err("the given key has no known schema".to_owned());
         }
-        let schemas = self.versions.values().chain([own]).map(|schema| &**schema);
-        self.key.is_decoded(&found, &Vec::from_iter(schemas))
+        let key = match framed.id {
+            SchemaId::Number(id) if self.has_version(id) => &self.key,
+            id => self.foreign.entry(id).or_insert_with(|| {
+                let versions = self.versions.iter().map(|(_, schema)| Arc::clone(schema));
+                self.key.named().among_with(&Vec::from_iter(versions), Some(own))
+            }),
+        };
+        let found = kalda_json::borrow(&found).map_err(|error| error.to_string())?;
+        Ok(key.is(own.type_name(framed.position, framed.data), found.root()))
     }
+}
+
+fn decode(schema: &Schema, framed: Framed<'_>) -> Result<String, String> {
+    schema.show(framed.position, framed.data)
+}
+
+fn decode_with_version(versions: &[(i32, Arc<Schema>)], key: &[u8]) -> Option<String> {
+    let (_, schema) = versions.iter().find(|(id, _)| Some(*id) == id_of(key))?;
+    decode(schema, Framed::read(key, None)?).ok()
 }
 
 fn framed_key(record: &ConsumedRecord) -> Option<Framed<'_>> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kalda_client::{Client, Record};
-use kalda_schemas::{Form, Framed, LIKELY_IDS, Schema, SchemaId, Side, Style, percent};
+use kalda_schemas::{Form, Framed, LIKELY_IDS, Schema, SchemaId, Side, Style, Versions, percent};
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
@@ -47,31 +47,41 @@ struct Conflict {
     schemas: Vec<Arc<Schema>>,
 }
 
-/// The ids of all versions of a topic's subject, in all contexts, with the deleted ones.
+/// The ids of all versions of a topic's subject, in all contexts, with the deleted ones. In each context, the oldest
+/// comes first.
 ///
 /// # Errors
 /// The registry does not respond, or hides the subject.
-pub async fn ids_of(
-    schemas: &Schemas,
-    topic: &str,
-    side: Side,
-) -> Result<BTreeSet<i32>, SchemaError> {
+pub async fn ids_of(schemas: &Schemas, topic: &str, side: Side) -> Result<Vec<i32>, SchemaError> {
     let get = async |path: String| match schemas.call(&path, None).await {
         Err(error) if error.is_off() || error.status() == 404 => Ok(Value::Null),
         found => found,
     };
-    let (own, mut ids) = (format!("{topic}-{}", side.name()), BTreeSet::new());
+    let (own, mut ids) = (format!("{topic}-{}", side.name()), Vec::new());
     let listed = get(format!("/subjects?deleted=true&subjectPrefix=:*:{own}")).await?;
     let listed = listed.as_array().into_iter().flatten().filter_map(Value::as_str);
     let in_contexts = listed.filter(|it| it.starts_with(":.") && it.ends_with(&format!(":{own}")));
-    for subject in Vec::from_iter(in_contexts.chain([&*own]).map(percent::encode)) {
+    for subject in Vec::from_iter([&*own].into_iter().chain(in_contexts).map(percent::encode)) {
         let versions = get(format!("/subjects/{subject}/versions?deleted=true")).await?;
         for version in versions.as_array().map_or(&[][..], Vec::as_slice) {
             let found = get(format!("/subjects/{subject}/versions/{version}?deleted=true")).await?;
-            ids.extend(found["id"].as_i64().and_then(|id| i32::try_from(id).ok()));
+            let id = found["id"].as_i64().and_then(|id| i32::try_from(id).ok());
+            ids.extend(id.filter(|id| !ids.contains(id)));
         }
     }
     Ok(ids)
+}
+
+/// The schemas of [`ids_of`] for the keys of a topic.
+pub(crate) async fn key_versions(schemas: &Schemas, topic: &str) -> Result<Versions, SchemaError> {
+    let mut all = Vec::new();
+    for id in ids_of(schemas, topic, Side::Key).await? {
+        match schemas.with_id(SchemaId::Number(id), topic, Side::Key).await {
+            Err(error) if error.status() == 404 => {}
+            schema => all.push(schema?),
+        }
+    }
+    Ok(all.into())
 }
 
 /// The schema id of data that is hardly anything else. Eight bytes may be a long.

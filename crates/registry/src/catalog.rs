@@ -1,10 +1,10 @@
 //! The schemas that the records of a topic name, for the filters of views.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kalda_schemas::{Absence, Catalog, Schema, SchemaId, Side};
+use kalda_schemas::{Absence, Catalog, Schema, SchemaId, Side, Versions};
 
 use crate::{Certainty, Registry};
 
@@ -18,6 +18,7 @@ pub struct TopicSchemas<'a> {
     age: Age,
     topic: &'a str,
     parsed: RefCell<BTreeMap<(SchemaId, Side), Arc<Schema>>>,
+    key_versions: OnceCell<Versions>,
 }
 
 /// How a state of the registry relates to the records that are read.
@@ -33,7 +34,7 @@ impl<'a> TopicSchemas<'a> {
     /// Begins without a parsed schema.
     #[must_use]
     pub fn new(registry: &'a Registry, age: Age, topic: &'a str) -> Self {
-        Self { registry, age, topic, parsed: RefCell::default() }
+        Self { registry, age, topic, parsed: RefCell::default(), key_versions: OnceCell::new() }
     }
 }
 
@@ -57,5 +58,17 @@ impl Catalog for TopicSchemas<'_> {
         }
         parsed.insert((id, side), Arc::clone(&schema));
         Ok(schema)
+    }
+
+    fn key_versions(&self) -> Option<Versions> {
+        let parse_all = || {
+            let versions = self.registry.versions(&format!("{}-key", self.topic));
+            let parsed = versions.filter_map(|version| {
+                let imports = self.registry.imports(&version.key.subject, &version.content);
+                version.content.parse(&imports.ok()?).ok()
+            });
+            parsed.map(Arc::new).collect()
+        };
+        (self.age == Age::Current).then(|| Arc::clone(self.key_versions.get_or_init(parse_all)))
     }
 }

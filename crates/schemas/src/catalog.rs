@@ -4,6 +4,9 @@ use std::sync::Arc;
 
 use crate::{Schema, SchemaId, Side};
 
+/// The schemas of one subject, the oldest first.
+pub type Versions = Arc<[Arc<Schema>]>;
+
 /// The schemas of one topic's records. It responds at once, from what it has loaded.
 pub trait Catalog {
     /// The schema that a key or a value names with this id.
@@ -11,6 +14,9 @@ pub trait Catalog {
     /// # Errors
     /// The catalog lacks it.
     fn find(&self, id: SchemaId, side: Side) -> Result<Arc<Schema>, Absence>;
+
+    /// The versions of the subject of the keys, the oldest first. `None` if the catalog may lack some.
+    fn key_versions(&self) -> Option<Versions>;
 }
 
 /// Why a catalog lacks a schema.
@@ -29,5 +35,9 @@ pub struct NoCatalog;
 impl Catalog for NoCatalog {
     fn find(&self, _: SchemaId, _: Side) -> Result<Arc<Schema>, Absence> {
         Err(Absence::Unavailable)
+    }
+
+    fn key_versions(&self) -> Option<Versions> {
+        None
     }
 }

@@ -10,6 +10,7 @@ mod catalog;
 pub mod columns;
 mod comparison;
 mod connect;
+mod defaults;
 mod frame;
 mod json;
 mod json_schema;
@@ -23,9 +24,10 @@ pub mod varint;
 
 use std::collections::BTreeMap;
 
-pub use catalog::{Absence, Catalog, NoCatalog};
+pub use catalog::{Absence, Catalog, NoCatalog, Versions};
 pub use comparison::{Change, Incompatibility, Policy};
 pub use connect::{ConnectSchema, SelfDescribed};
+pub use defaults::Defaults;
 pub use frame::{Framed, Guid, LIKELY_IDS, SchemaId, Side};
 pub use json_schema::Sample;
 pub use limits::{IMPORTS_MAX, SCHEMA_BYTES_MAX};
@@ -152,6 +154,30 @@ impl Schema {
             Parsed::Avro(schema) => vec![schema.name().to_owned()],
             Parsed::Json(schema) => schema.title().map(str::to_owned).into_iter().collect(),
             Parsed::Protobuf(schema) => schema.message_names(),
+        }
+    }
+
+    /// The full name and the position of each Protobuf message, the first one first. Other formats have one type, and
+    /// that of a JSON Schema has no name.
+    #[must_use]
+    pub fn messages(&self) -> Vec<(&str, Vec<usize>)> {
+        match &self.0 {
+            Parsed::Avro(schema) => vec![(schema.name(), vec![0])],
+            Parsed::Json(_) => vec![("", vec![0])],
+            Parsed::Protobuf(schema) => schema.messages(),
+        }
+    }
+
+    /// Which of the [`messages`](Self::messages) the data is. `position` is that of [`Framed`].
+    #[must_use]
+    pub fn type_name(&self, position: Option<&[u8]>, mut data: &[u8]) -> &str {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.name(),
+            Parsed::Json(_) => "",
+            Parsed::Protobuf(schema) => {
+                let index = schema.message_of(position, &mut data);
+                index.and_then(|index| schema.message_name(index)).unwrap_or_default()
+            }
         }
     }
 

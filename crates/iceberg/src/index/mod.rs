@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::RandomState;
 use std::io;
 
+use kalda_schemas::Defaults;
 use tokio::time::Instant;
 
 pub(crate) use runs::Scratch;
@@ -32,6 +33,8 @@ const GROUPS_MAX: usize = 4;
 #[derive(Default)]
 pub(crate) struct Index {
     secret: RandomState,
+    /// Those with which the keys have got their names.
+    defaults: Defaults,
     /// The paths of the manifests whose files are listed.
     manifests: BTreeSet<String>,
     /// The data files of the table, by path.
@@ -63,12 +66,20 @@ pub(crate) struct Hit<'a> {
 struct Numbered<'a>(BTreeMap<u32, (&'a str, Option<&'a RowSet>)>);
 
 impl Index {
+    /// Begins again if a new version of the keys' schema has changed their names.
+    pub(crate) fn follow(&mut self, defaults: &Defaults) {
+        if self.defaults != *defaults {
+            *self = Self { defaults: defaults.clone(), ..Self::default() };
+        }
+    }
+
     /// Brings the list of files and the deleted rows up to the current snapshot. It reads no data file.
     pub(crate) async fn list(&mut self, table: &mut Table<'_>) -> Result<()> {
         let manifests = table.read_deletes().await?;
         // After a rollback, a deleted row may be back.
         if self.generation != table.deletes.generation || self.next_number > u32::MAX / 2 {
-            *self = Self { generation: table.deletes.generation, ..Self::default() };
+            let defaults = std::mem::take(&mut self.defaults);
+            *self = Self { generation: table.deletes.generation, defaults, ..Self::default() };
         }
         let of_data = || manifests.iter().filter(|manifest| manifest.content == 0);
         let current = BTreeSet::from_iter(of_data().map(|manifest| &manifest.manifest_path));
@@ -143,18 +154,15 @@ impl Index {
         let (schema, path) = (table.version.metadata.schema()?, &loaded.file.file_path);
         let (own, mut tombstones) = (self.next_number, BTreeSet::new());
         self.next_number += 1;
-        let secret = &self.secret;
+        let (secret, defaults) = (&self.secret, &self.defaults);
         let read = |&(group, first_row): &(usize, u32)| {
             let (mut entries, mut tombstones) = (Vec::new(), BTreeSet::new());
             let mut place = Place { file: own, row: first_row };
             let visit = |row: Row<'_>| {
                 if row.key.is_some() && !loaded.gone.contains(place.row as usize) {
-                    let mut last = None;
-                    for name in names(row.key, row.key_json, &[]) {
-                        if last.replace(name) != Some(name) {
-                            let hash = Hash::of(name, secret);
-                            entries.push(Entry::new(hash, place, row.partition(), row.timestamp));
-                        }
+                    for name in names(row.key, row.key_json, defaults).into_iter().flatten() {
+                        let hash = Hash::of(&name, secret);
+                        entries.push(Entry::new(hash, place, row.partition(), row.timestamp));
                     }
                     tombstones.extend(row.is_tombstone.then(|| row.partition()));
                 }

@@ -220,6 +220,28 @@ async fn events_of_debezium_with_their_schema_need_no_subject() {
 }
 
 #[tokio::test]
+async fn an_event_of_debezium_deletes_a_late_value_without_a_tombstone() {
+    let mut scene = scene().await;
+    (scene.wish.settings.mode, scene.wish.settings.envelope) = (Mode::Schema, Envelope::Debezium);
+    let row = |name: &str| {
+        json!({"field": name, "type": "struct", "optional": true, "name": "Value",
+            "fields": [{"field": "n", "type": "int32"}]})
+    };
+    let fields = json!([row("before"), row("after"), {"field": "op", "type": "string"}]);
+    let event = |partition, key, payload: Value, ms| {
+        let value = with_schema(&fields, &payload);
+        Record::to("t").partition(partition).key(key).value(value).timestamp(ms)
+    };
+    scene.send(event(0, "gone", json!({"before": {"n": 1}, "op": "d"}), 5)).await;
+    scene.turn().await.unwrap();
+    for key in ["gone", "other"] {
+        scene.send(event(1, key, json!({"after": {"n": 1}, "op": "c"}), 4)).await;
+    }
+    scene.turn().await.unwrap();
+    assert_eq!(offsets(&scene).await, [1]);
+}
+
+#[tokio::test]
 async fn a_table_keeps_its_kind_of_rows() {
     let mut scene = scene().await;
     assert_eq!(
@@ -355,9 +377,55 @@ async fn a_key_stays_the_same_when_its_schema_gains_a_field() {
 }
 
 #[tokio::test]
+async fn a_missing_field_of_a_key_has_its_first_default() {
+    let avro = |default: Option<&str>| {
+        let mut schema = record("Key", json!({"id": "int"}));
+        let region =
+            default.map(|text| json!({"name": "region", "type": "string", "default": text}));
+        schema["fields"].as_array_mut().unwrap().extend(region);
+        schema
+    };
+    let json_schema = |default: Option<&str>| match default {
+        Some(text) => json!({"properties": {"region": {"default": text}}}),
+        None => json!({}),
+    };
+    let defaults = [None, Some("eu"), Some("us")];
+    for (format, versions) in [(Avro, defaults.map(avro)), (Json, defaults.map(json_schema))] {
+        let scene = with_any_values().await;
+        for (version, key) in [
+            (0, json!({"id": 1})),
+            (1, json!({"id": 2, "region": "eu"})),
+            (2, json!({"id": 1, "region": "us"})),
+            (2, json!({"id": 2, "region": "us"})),
+            (2, json!({"id": 1, "region": "eu"})),
+            (0, json!({"id": 2})),
+        ] {
+            let key = scene.encode("t-key", format, &versions[version].to_string(), &key).await;
+            scene.row_of(Record::to("t").partition(0).key(key).value("v")).await;
+        }
+        assert_eq!(offsets(&scene).await, [2, 3, 4, 5], "{format:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_order_of_a_map_in_a_key_does_not_count() {
+    let scene = with_any_values().await;
+    let schema = record("Key", json!({"tags": {"type": "map", "values": "int"}})).to_string();
+    let id = &scene.encode("t-key", Avro, &schema, &json!({"tags": {}})).await[..5];
+    for map in
+        [b"\x04\x02a\x02\x02b\x04\0", b"\x04\x02b\x04\x02a\x02\0", b"\x04\x02b\x02\x02a\x04\0"]
+    {
+        scene.row_of(Record::to("t").partition(0).key([id, map].concat()).value("v")).await;
+    }
+    assert_eq!(offsets(&scene).await, [1, 2]);
+}
+
+#[tokio::test]
 async fn keys_without_a_schema_are_equal_if_a_user_sees_them_alike() {
     let scene = with_any_values().await;
-    let pairs: [[&[u8]; 2]; 3] = [
+    let pairs: [[&[u8]; 2]; 5] = [
+        [br#"{"a":1.0}"#, br#"{"a":1e0}"#],
+        [br#"a"b"#, br#""a\"b""#],
         [br#"{"a":1,"b":2}"#, br#"{"b": 2, "a": 1}"#],
         [&7_i32.to_be_bytes(), &7_i64.to_be_bytes()],
         [b"anna", br#""anna""#],
@@ -365,7 +433,7 @@ async fn keys_without_a_schema_are_equal_if_a_user_sees_them_alike() {
     for key in pairs.concat() {
         scene.row_of(Record::to("t").partition(0).key(key.to_vec()).value("v")).await;
     }
-    assert_eq!(offsets(&scene).await, [1, 3, 5]);
+    assert_eq!(offsets(&scene).await, [1, 3, 5, 7, 9]);
 }
 
 #[tokio::test]

@@ -18,10 +18,13 @@ use std::time::Duration;
 use kalda_client::{
     Admin, Client, ConsumedRecord, Consumer, Error, ErrorCode, Seek, TopicPartition,
 };
+use kalda_filter::NoSchema;
+use kalda_schemas::Versions;
 use tokio::time::Instant;
 
 use crate::keys::Meaning;
-use crate::schemas::Encoded;
+use crate::schema_ids::key_versions;
+use crate::schemas::{Encoded, SchemaError};
 use absence::Absence;
 pub use gap::{Gap, ReadError};
 pub use position::{InvalidPosition, Position};
@@ -66,6 +69,8 @@ pub struct Reader {
     absence: Absence,
     /// For [`Keys::Shown`].
     meaning: Option<Meaning>,
+    /// Loaded when the first term needs them.
+    key_versions: Option<Result<Versions, SchemaError>>,
     gaps: VecDeque<Gap>,
     has_lacked_schema: bool,
     /// Since when no position has moved.
@@ -107,6 +112,7 @@ impl Reader {
             unplaced: BTreeSet::new(),
             absence: Absence::default(),
             meaning,
+            key_versions: None,
             gaps: VecDeque::new(),
             has_lacked_schema: false,
             still_since: None,
@@ -311,15 +317,31 @@ impl Reader {
         if filter.is_empty() {
             return;
         }
-        let catalog = schemas.catalog(&self.selection.topic);
-        records.retain(|record| {
-            filter.matches(record, schemas, &catalog).unwrap_or_else(|why| {
-                if !std::mem::replace(&mut self.has_lacked_schema, true) {
-                    let (partition, offset) = (record.partition.partition, record.offset.0);
-                    self.gaps.push_back(Gap::NoSchema { partition, offset, why });
-                }
+        let topic = &self.selection.topic;
+        let judge = |versions: &Option<Result<Versions, SchemaError>>| {
+            let catalog = schemas.catalog(topic, versions.clone().and_then(Result::ok));
+            Vec::from_iter(records.iter().map(|record| filter.matches(record, &catalog)))
+        };
+        let mut results = judge(&self.key_versions);
+        let lacks_versions = |result: &_| matches!(result, Err(NoSchema { id: None, .. }));
+        if self.key_versions.is_none() && results.iter().any(lacks_versions) {
+            self.key_versions = Some(key_versions(schemas, topic).await);
+            results = judge(&self.key_versions);
+        }
+        let mut results = results.into_iter();
+        records.retain(|record| match results.next() {
+            Some(Err(lack)) if !std::mem::replace(&mut self.has_lacked_schema, true) => {
+                let of_versions = self.key_versions.clone().and_then(Result::err);
+                let why = match lack.id {
+                    Some(_) => parts(record).find_map(|data| schemas.obstacle(data)),
+                    None => of_versions.map(|error| format!("{topic}-key: {error}")),
+                };
+                let why = why.unwrap_or_else(|| format!("no registry has returned {lack}"));
+                let (partition, offset) = (record.partition.partition, record.offset.0);
+                self.gaps.push_back(Gap::NoSchema { partition, offset, why });
                 false
-            })
+            }
+            result => result == Some(Ok(true)),
         });
     }
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_client::{Client, ConsumedRecord};
-use kalda_schemas::{Absence, Catalog, Framed, SchemaId};
+use kalda_schemas::{Absence, Catalog, Framed, SchemaId, Versions};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
@@ -254,8 +254,8 @@ impl Schemas {
     }
 
     /// The schemas that [`load`](Self::load) has found for the records of a topic.
-    pub(crate) fn catalog(&self, topic: &str) -> impl Catalog {
-        Loaded { schemas: self, topic: topic.into(), last: RefCell::default() }
+    pub(crate) fn catalog(&self, topic: &str, key_versions: Option<Versions>) -> impl Catalog {
+        Loaded { schemas: self, topic: topic.into(), key_versions, last: RefCell::default() }
     }
 
     fn known(&self, used: &Use) -> Option<Arc<Schema>> {
@@ -293,6 +293,7 @@ impl Schemas {
 struct Loaded<'a> {
     schemas: &'a Schemas,
     topic: Arc<str>,
+    key_versions: Option<Versions>,
     /// Most records have the schema of the record before.
     last: RefCell<Option<(SchemaId, Side, Arc<Schema>)>>,
 }
@@ -308,6 +309,10 @@ impl Catalog for Loaded<'_> {
             Some(Err((_, error))) if error.is_absence() => Err(Absence::Unregistered),
             Some(Err(_)) | None => Err(Absence::Unavailable),
         }
+    }
+
+    fn key_versions(&self) -> Option<Versions> {
+        self.key_versions.clone()
     }
 }
 

@@ -5,7 +5,6 @@ use kalda_filter::{NoSchema, Query, Record};
 use kalda_schemas::{Catalog, Side};
 
 use super::LeaderSearch;
-use crate::schemas::{Encoded, Schemas};
 
 const CONSUMER: &[(&str, &str)] = &[
     ("allow.auto.create.topics", "false"),
@@ -44,19 +43,13 @@ impl RecordFilter {
         build(&[CONSUMER, &own].concat())
     }
 
-    /// Whether the record matches, after [`Schemas::load`]. The error says why its schema is lacking.
+    /// Whether the record matches, after [`Schemas::load`].
     pub(crate) fn matches(
         &self,
         record: &ConsumedRecord,
-        schemas: &Schemas,
         catalog: &dyn Catalog,
-    ) -> Result<bool, String> {
-        let judged = self.query.matches(&Consumed(record), catalog);
-        judged.map_err(|NoSchema { id, .. }| {
-            let mut data = [Encoded::key(record), Encoded::value(record)].into_iter().flatten();
-            let obstacle = data.find_map(|it| schemas.obstacle(it));
-            obstacle.unwrap_or_else(|| format!("no registry has returned the schema {id}"))
-        })
+    ) -> Result<bool, NoSchema> {
+        self.query.matches(&Consumed(record), catalog)
     }
 }
 
@@ -81,6 +74,7 @@ mod tests {
     use kalda_model::{LeaderEpoch, Offset, TopicPartition};
 
     use super::*;
+    use crate::schemas::Schemas;
 
     #[test]
     fn a_search_names_the_schema_that_it_lacks() {
@@ -95,17 +89,15 @@ mod tests {
             headers: vec![("empty".into(), None)],
         };
         let (filter, schemas) = (|terms| RecordFilter::parse(terms).unwrap(), Schemas::default());
-        let catalog = schemas.catalog("orders");
-        assert_eq!(
-            filter("key=anna header:empty time>=5").matches(&record, &schemas, &catalog),
-            Ok(true)
-        );
+        let catalog = schemas.catalog("orders", None);
+        assert_eq!(filter("key=anna header:empty time>=5").matches(&record, &catalog), Ok(true));
         assert!(
             filter("-$.a=1")
-                .matches(&record, &schemas, &catalog)
+                .matches(&record, &catalog)
                 .unwrap_err()
+                .to_string()
                 .ends_with("schema 7")
         );
-        assert_eq!(filter("-$.a=1 key=bob").matches(&record, &schemas, &catalog), Ok(false));
+        assert_eq!(filter("-$.a=1 key=bob").matches(&record, &catalog), Ok(false));
     }
 }

@@ -1,4 +1,4 @@
-//! Whether the default of a field is a value of its type. A reader with a wrong one fails at each
+//! The defaults of fields, and whether each is a value of its type. A reader with a wrong one fails at each
 //! record that lacks the field.
 //!
 //! <https://avro.apache.org/docs/1.12.0/specification/#schema-record>, and `Schema.isValidDefault` of
@@ -6,9 +6,34 @@
 
 use kalda_json::Value;
 
-use super::{Field, Kind, Type};
+use super::{Avro, Field, Kind, Type};
+use crate::defaults::{Identity, Part};
 use crate::json;
 use crate::limits::{self, Steps};
+
+impl Avro {
+    pub(crate) fn parts(&self, index: usize, steps: &mut Steps) -> Vec<Part<'_>> {
+        let of = |index: &usize| Part { inner: Some(*index), ..Part::default() };
+        match &self.types[index].kind {
+            Kind::Record(fields) => Vec::from_iter(fields.iter().map(|field| {
+                let data = self.default_of(field, steps);
+                let default = data.and_then(|data| self.next_json(field.index, &mut &data[..]));
+                let identity = Identity::Aliases(field.notes.aliases.clone());
+                Part { field: Some(&field.name), identity, default, ..of(&field.index) }
+            })),
+            Kind::Array(items) | Kind::Map(items) => vec![Part { has_items: true, ..of(items) }],
+            Kind::Union(branches) => {
+                let is_record = |at: &&usize| matches!(self.types[**at].kind, Kind::Record(_));
+                let records = Vec::from_iter(branches.iter().filter(is_record));
+                // One of several records can be shown within its name.
+                let named = records.iter().filter(|_| records.len() > 1);
+                let named = named.map(|at| Part { field: Some(self.types[**at].name()), ..of(at) });
+                branches.iter().map(|at| Part { is_branch: true, ..of(at) }).chain(named).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
 
 /// The first wrong default in the types from `first_own` on.
 pub(super) fn first_flaw(types: &[Type], first_own: usize) -> Option<String> {

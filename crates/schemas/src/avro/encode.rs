@@ -6,6 +6,7 @@ use std::str::FromStr;
 use kalda_json::{Decimal, Json, Object, Tape};
 
 use super::{Avro, Field, Kind, Type};
+use crate::defaults::DEFAULT_BYTES_MAX;
 use crate::limits::{self, OUTPUT_BYTES_MAX, Steps};
 use crate::{Style, Takes, json, time, varint};
 
@@ -26,6 +27,15 @@ impl Avro {
         // Only as a second try, so that no value leaves the branch of a union that takes it as it is.
         write(false)
             .or_else(|error| if style == Style::Readable { write(true) } else { Err(error) })
+    }
+
+    /// The data of a field that a value leaves out, unless it is long.
+    pub(super) fn default_of(&self, field: &Field, steps: &mut Steps) -> Option<Vec<u8>> {
+        let (types, style, mut out) = (&self.types, Style::Standard, Vec::new());
+        Writer { types, style, is_default: true, is_lenient: false, steps, out: &mut out }
+            .value(field.index, Tape::from(field.default.as_ref()?).root(), 0)
+            .ok()?;
+        (out.len() <= DEFAULT_BYTES_MAX).then_some(out)
     }
 
     /// The position of the branch that takes a value as it is in the readable style.

@@ -79,6 +79,10 @@ impl Avro {
         self.types[self.root].name()
     }
 
+    pub(crate) fn root(&self) -> usize {
+        self.root
+    }
+
     pub(crate) fn aliases(&self) -> &[String] {
         &self.types[self.root].notes.aliases
     }

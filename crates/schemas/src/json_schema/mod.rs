@@ -19,7 +19,8 @@ use std::sync::OnceLock;
 
 use kalda_json::{Decimal, Json, Value};
 
-use crate::{Form, json};
+use crate::defaults::Part;
+use crate::{Defaults, Form, json};
 pub(crate) use columns::read_cells;
 pub(crate) use compatibility::compare;
 pub use infer::Sample;
@@ -60,6 +61,8 @@ struct Node {
     allowed: Option<BTreeSet<String>>,
     /// The value of `format`, which asserts nothing.
     format: Option<String>,
+    /// The JSON of `default`.
+    default: Option<String>,
     /// The steps that a look at its keywords costs.
     weight: usize,
 }
@@ -67,6 +70,26 @@ struct Node {
 impl JsonSchema {
     pub(crate) fn title(&self) -> Option<&str> {
         self.document["title"].as_str()
+    }
+
+    pub(crate) fn root(&self) -> usize {
+        self.root
+    }
+
+    pub(crate) fn parts(&self, index: usize) -> Vec<Part<'_>> {
+        let node = &self.nodes[index];
+        let of = |index: &usize| Part { inner: Some(*index), ..Part::default() };
+        let listed = |keywords: &'static [&str]| keywords.iter().flat_map(|name| node.list(name));
+        let fields = node.map("properties").iter();
+        let fields = fields.map(|(name, index)| Part { field: Some(name), ..of(index) });
+        let items = listed(&["items", "additionalProperties"]);
+        [Part { default: node.default.clone(), ..Part::default() }]
+            .into_iter()
+            .chain(fields)
+            .chain(items.map(|index| Part { has_items: true, ..of(index) }))
+            .chain(listed(&["$ref", "allOf"]).map(of))
+            .chain(listed(&["anyOf", "oneOf"]).map(|index| Part { is_branch: true, ..of(index) }))
+            .collect()
     }
 
     pub(crate) fn needs(self) -> Vec<String> {
@@ -127,17 +150,7 @@ fn names(list: &Value) -> impl Iterator<Item = &str> {
 
 /// A text that equal values share: `1.0` is `1`, and the order of properties does not count.
 fn identity(value: Json<'_>) -> String {
-    match value {
-        Json::Array(all) => format!("[{}]", Vec::from_iter(all.items().map(identity)).join(",")),
-        Json::Object(all) => {
-            let mut all: Vec<_> =
-                all.properties().map(|(name, it)| format!("{name:?}:{}", identity(it))).collect();
-            all.sort();
-            format!("{{{}}}", all.join(","))
-        }
-        Json::Number(number) => number.decimal().to_string(),
-        other => other.to_string(),
-    }
+    String::from_utf8_lossy_owned(Defaults::NONE.standard(value))
 }
 
 /// Decides by the decimal digits, because 0.07 is no multiple of 0.01 in binary.

@@ -113,8 +113,9 @@ impl<'a> Parser<'a> {
                 node = Node::default();
             }
         }
-        if keywords.contains_key("default") {
+        if let Some(default) = keywords.get("default") {
             node.plain["default"] = true.into();
+            node.default = Some(default.to_string());
         }
         self.nodes[index] = node;
         Ok(index)

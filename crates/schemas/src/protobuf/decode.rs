@@ -9,6 +9,7 @@ use super::special::{self, Special};
 use super::syntax::Label;
 use super::types::{Field, Kind, Message, Scalar, Types};
 use super::{Protobuf, camel_case};
+use crate::defaults::{Identity, Part};
 use crate::json::Output;
 use crate::limits::{DEPTH_MAX, OUTPUT_BYTES_MAX, VALUES_MAX};
 use crate::varint::{from_zigzag as zigzag, read as varint};
@@ -37,6 +38,33 @@ impl Protobuf {
         let index = self.message_of(position, &mut data)?;
         let readable = Reader::new(&self.types, Some(Style::Readable));
         Reader { has_zeros: true, only, ..readable }.read(index, data)
+    }
+
+    pub(crate) fn parts(&self, index: usize) -> Vec<Part<'_>> {
+        let messages = &self.types.messages;
+        if Special::of(&messages[index].name, Style::Readable).is_some() {
+            return Vec::new();
+        }
+        Vec::from_iter(messages[index].fields.iter().map(|field| {
+            let mut reader = Reader::new(&self.types, Some(Style::Readable));
+            let is_written = reader.field(field, 0..0, true, 0).is_some() && has_zero(field);
+            let value = match field.kind {
+                Kind::Entry(entry) => messages[entry].fields.get(1).map(|value| value.kind),
+                kind => Some(kind),
+            };
+            Part {
+                field: Some(&field.name),
+                identity: Identity::Number(field.number),
+                default: is_written.then(|| reader.out.finish()),
+                inner: if let Some(Kind::Message(inner)) = value { Some(inner) } else { None },
+                symbols: match value {
+                    Some(Kind::Enum(index)) => Some(&self.types.enums[index].numbers),
+                    _ => None,
+                },
+                has_items: field.label == Label::Repeated,
+                is_branch: false,
+            }
+        }))
     }
 }
 

@@ -21,6 +21,8 @@ mod to_descriptor;
 mod tokens;
 mod types;
 
+use std::collections::VecDeque;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
@@ -62,6 +64,23 @@ impl Protobuf {
         self.own_messages().map(|index| self.types.messages[index].name.clone()).collect()
     }
 
+    pub(crate) fn message_count(&self) -> usize {
+        self.types.messages.len() - self.first_own
+    }
+
+    pub(crate) fn messages(&self) -> Vec<(&str, Vec<usize>)> {
+        let (mut all, mut open) = (Vec::new(), VecDeque::from([(Vec::new(), &self.top)]));
+        while let Some((outer, indexes)) = open.pop_front() {
+            for (at, index) in indexes.iter().enumerate() {
+                let (message, position) =
+                    (&self.types.messages[*index], [&outer[..], &[at]].concat());
+                open.push_back((position.clone(), &message.nested));
+                all.extend((!message.is_entry).then_some((&*message.name, position)));
+            }
+        }
+        all
+    }
+
     pub(crate) fn field_numbers(&self) -> impl Iterator<Item = (String, u64)> {
         self.types.messages.iter().flat_map(|message| {
             let name = |at: usize| format!("{}.{}", message.name, message.fields[at].name);
@@ -95,7 +114,7 @@ impl Protobuf {
     }
 
     /// The index of the message at a position.
-    fn message_at(&self, position: &[usize]) -> Option<usize> {
+    pub(crate) fn message_at(&self, position: &[usize]) -> Option<usize> {
         let (first, rest) = position.split_first()?;
         let nested = |outer: usize, at: &usize| self.types.messages[outer].nested.get(*at).copied();
         rest.iter().try_fold(*self.top.get(*first)?, nested)

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_filter::{Ending, Filter, NoSchema, Shown, Wait};
+use kalda_filter::{Ending, Filter, Shown, Wait};
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, Image, TopicImage};
 use kalda_model::{Offset, TopicId};
@@ -151,13 +151,13 @@ impl Views {
             served.scanned_bytes += job.len() as u64;
             served.shown_bytes += outcome.as_ref().map_or(0, |it| it.0.batches.len() as u64);
             served.errors += u64::from(wait.is_some() || !matches!(outcome, Ok((_, false))));
-            let Some(Wait { record, schema: NoSchema { id, absence }, .. }) = wait else {
+            let Some(Wait { record, schema, .. }) = wait else {
                 continue;
             };
             let now_us = node.clock.monotonic_us();
             if served.warned_us.is_none_or(|at_us| now_us - at_us >= WARN_EVERY_US) {
                 served.warned_us = Some(now_us);
-                let why = match absence {
+                let why = match schema.absence {
                     Absence::Unregistered => {
                         "the cluster's registry does not have it. Copy it there with its id, or move the group past the record"
                     }
@@ -165,7 +165,7 @@ impl Views {
                 };
                 let (view, partition) = (&job.view.name, job.partition);
                 tracing::warn!(
-                    "the view {view} waits for the schema {id} of offset {record} in partition {partition}: {why}"
+                    "the view {view} waits for {schema} of offset {record} in partition {partition}: {why}"
                 );
             }
         }

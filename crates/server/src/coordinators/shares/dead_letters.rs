@@ -279,7 +279,7 @@ async fn originals(
                 Some(Ok(false)) => continue,
                 Some(Err(lack)) => {
                     partition.on_lack_of_schema();
-                    return Err(format!("the filter of the view waits for the schema {}", lack.id));
+                    return Err(format!("the filter of the view waits for {lack}"));
                 }
             }
             let copy = Bytes::copy_from_slice;
