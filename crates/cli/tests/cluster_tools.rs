@@ -342,6 +342,51 @@ fn a_frozen_controller_is_fenced_before_its_session_expires() {
 }
 
 #[test]
+fn a_frozen_node_follows_a_topic_that_has_left_its_name_to_another() {
+    let mut cluster = Cluster::start();
+    let frozen = cluster.active_controller() % 3 + 1;
+    let others = [frozen % 3 + 1, (frozen + 1) % 3 + 1];
+    let replicas = format!("{frozen}:{}:{}", others[0], others[1]);
+    let servers = others.map(|id| format!("localhost:{}", i32::from(cluster.base) + 2 * (id - 1)));
+    cluster.servers = servers.join(",");
+    let lines = cluster.dir.path().join("lines");
+    let create = |topic: &str, value: &str| {
+        cluster.run("topics", &["--create", "--topic", topic, "--replica-assignment", &replicas]);
+        std::fs::write(&lines, value).expect("a file");
+        cluster.run("produce", &["-t", topic, "-l", lines.to_str().expect("text")]);
+    };
+    let is_led_by_frozen = |topic: &str| {
+        let (_, described) = cluster.code("topics", &["--describe", "--topic", topic]);
+        described.contains(&format!("Leader: {frozen}\t"))
+    };
+    // The order in which a broker applies changes follows the random ids of the topics.
+    let topics = ["a", "b", "c", "d"];
+    topics.iter().for_each(|topic| create(topic, "old\n"));
+    cluster.signal_node(frozen, Signal::STOP);
+    while is_led_by_frozen("a") {}
+    for topic in topics {
+        cluster.run("topic delete", &[topic]);
+        create(topic, "new\n");
+        cluster.run("topic undelete", &[topic, "--as", &format!("{topic}-old")]);
+    }
+    cluster.signal_node(frozen, Signal::CONT);
+    for topic in topics {
+        for (topic, value) in [(topic.to_owned(), "new\n"), (format!("{topic}-old"), "old\n")] {
+            eventually("the election of the thawed node", || {
+                cluster.code(
+                    "leader-election",
+                    &["--election-type", "preferred", "--all-topic-partitions"],
+                );
+                is_led_by_frozen(&topic)
+            });
+            assert_eq!(cluster.run("consume", &["-t", &topic, "-e", "-q"]), value);
+        }
+    }
+    assert!(!cluster.logs().contains("-stray"), "{}", cluster.logs());
+    cluster.stop();
+}
+
+#[test]
 fn a_node_in_the_background_reports_what_it_waits_for() {
     let (dir, base) = (tempfile::tempdir().expect("a directory"), free_ports());
     let text = format!(

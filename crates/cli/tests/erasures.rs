@@ -62,8 +62,12 @@ fn deny(broker: &Broker, operation: &str, topic: &str) {
 /// Waits until a mirror follows the erasures in `t`.
 async fn await_mirror(source: &Broker) {
     let admin = source.client().build().unwrap().admin();
-    while kalda_moves::erase::mirrors(&admin, "t").await.unwrap().unwrap().followers.is_empty() {
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    let watch = kalda_moves::query::Watch::start();
+    while let (broker, mirrors) =
+        kalda_moves::erase::mirrors(&admin, &watch, "t").await.unwrap().unwrap()
+        && mirrors.followers.is_empty()
+    {
+        watch.changed(&admin, Some(broker)).await;
     }
 }
 

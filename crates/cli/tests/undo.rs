@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use kalda_extensions::calls::checksum;
+use kalda_extensions::state::deleted::QUERY;
 use serde_json::Value;
 
 use crate::nouns::{OPEN_AUTHORIZER, Shell};
@@ -242,6 +244,74 @@ async fn a_purge_an_erasure_and_the_end_of_its_time_make_a_deletion_final() {
         assert!(std::time::Instant::now() < deadline);
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_with_an_empty_partition_comes_back_again_and_again() {
+    let shell = Shell::start(&[]).await;
+    shell.ok("topic create t -p 2");
+    assert_eq!(shell.call("produce t -p 1", "a\n").0, 0);
+    for _ in 0..8 {
+        shell.ok("topic delete t");
+        shell.ok("topic undelete t");
+    }
+    assert_eq!(shell.ok("consume t -e -q"), "a");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_that_has_missed_a_deletion_and_its_purge_is_removed() {
+    let mut shell = Shell::start(&[]).await;
+    let (data, away) = (shell.broker.directory().join("data"), shell.home.path().join("away"));
+    shell.ok("topic create t");
+    assert_eq!(shell.call("produce t", "secret\n").0, 0);
+    std::fs::create_dir(&away).unwrap();
+    for file in std::fs::read_dir(data.join("t-0")).unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), away.join(file.file_name())).unwrap();
+    }
+    shell.ok("topic delete t");
+    shell.ok("topic purge t");
+    shell.broker.stop().await;
+    std::fs::rename(&away, data.join("t-0")).unwrap();
+    shell.broker.restart().await;
+    let names = || std::fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().file_name());
+    let deadline = std::time::Instant::now() + LONG;
+    while let Some(name) = names().find(|name| name.to_string_lossy().starts_with("t-0")) {
+        assert!(name.to_string_lossy().ends_with("-delete"), "{}", name.display());
+        assert!(std::time::Instant::now() < deadline);
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_same_schedule_repeats_a_backup_that_has_failed() {
+    let home = tempfile::tempdir().unwrap();
+    let store = home.path().join("store");
+    let url = format!("file://{}", store.display());
+    let shell = Shell::start(&[("allowed.locations", &url)]).await;
+    let schedule = format!("backup --to {url} --schedule 1h");
+    shell.refuses(&schedule, "The last attempt failed");
+    std::fs::create_dir(&store).unwrap();
+    shell.ok(&schedule);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broker_holds_a_call_until_its_result_changes() {
+    let shell = Shell::start(&[]).await;
+    let [watcher, admin] = [(); 2].map(|()| shell.broker.client().build().unwrap().admin());
+    let broker = admin.nodes().await.unwrap()[0].id;
+    // On a busy machine, the broker can stop waiting before the deletion.
+    for _ in 0..20 {
+        shell.ok("topic create t");
+        let known = checksum(&watcher.query_kalda(broker, QUERY).await.unwrap());
+        let held = watcher.watch_kalda(broker, QUERY, known);
+        let (result, deleted) = tokio::join!(biased; held, admin.delete_topic("t"));
+        deleted.unwrap();
+        if result.unwrap().contains(r#""name":"t""#) {
+            return;
+        }
+        shell.ok("topic purge t");
+    }
+    panic!("the broker has always responded before the deletion");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,8 @@
 //! See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
 
 use kalda_extensions::settings::{Class, STORED_NAME};
-use kalda_metadata::deleted::{self, Head, Partition};
+use kalda_extensions::state::deleted::text;
+use kalda_metadata::deleted::{self, Head, Partition, Purged};
 use kalda_metadata::shrink::{PAUSED, STAGING_PREFIX};
 use kalda_metadata::{
     ConfigMap, ConfigResource, KALDA_UNDELETE, PartitionRegistration, TopicImage, VIEW_SOURCE,
@@ -27,6 +28,8 @@ use crate::{Controller, Decision, Refusal};
 const BYTES_MAX: usize = 16 << 20;
 /// The notes of an undeleted topic stay so long for brokers and coordinators that were down.
 const FOLLOWING_MS: i64 = 86_400_000;
+/// A broker that is active so long after a deletion has applied it.
+const SEEN_MS: i64 = 600_000;
 
 impl Controller<'_> {
     /// The notes for the topics that these records delete.
@@ -56,6 +59,15 @@ impl Controller<'_> {
             }
         }
         let mut excess = (size(self.image.deletion_notes()) + added).saturating_sub(BYTES_MAX);
+        // Without such a note, a broker sets the logs aside instead of removing them.
+        for (id, purged) in self.image.purged_topics() {
+            if excess == 0 {
+                break;
+            }
+            let name = deleted::purged_name(id);
+            excess = excess.saturating_sub(name.len() + text(&purged).len());
+            changes.insert(name, None);
+        }
         let mut oldest = Vec::from_iter(self.image.kept_topics().take_while(|_| excess > 0));
         oldest.sort_by_key(|(_, head)| head.deleted_ms);
         for (id, _) in oldest {
@@ -81,7 +93,7 @@ impl Controller<'_> {
             None if self.image.topics.by_id(step.topic_id).is_some() => {
                 Err(refusal("the topic is back"))
             }
-            None => Ok(self.forget_deletion(step.topic_id)),
+            None => Ok(self.note_records(self.purge(step.topic_id))),
         };
         let mut records = records.unwrap_or_else(|refusal| {
             (result.error_code, result.error_message) =
@@ -98,28 +110,48 @@ impl Controller<'_> {
     /// When [`Self::forget_deletions`] has something to do.
     #[must_use]
     pub fn next_deletion_end(&self) -> Option<WallMs> {
-        self.image.deletions().map(|(_, head)| WallMs(head.until_ms)).min()
+        let purged = self.image.purged_topics().map(|(_, purged)| self.end_of(&purged));
+        self.image.deletions().map(|(_, head)| WallMs(head.until_ms)).chain(purged).min()
     }
 
     /// Removes the notes whose time is over.
     #[must_use]
     pub fn forget_deletions(&self, now_ms: WallMs) -> Decision<()> {
         let over = self.image.deletions().filter(|(_, head)| head.until_ms <= now_ms.0);
-        Decision {
-            records: self.note_records(over.flat_map(|(id, _)| self.without_notes(id)).collect()),
-            response: (),
-        }
+        let seen = self.image.purged_topics().filter(|(_, purged)| self.end_of(purged) <= now_ms);
+        let changes = over.flat_map(|(id, _)| self.purge(id));
+        let changes = changes.chain(seen.map(|(id, _)| (deleted::purged_name(id), None)));
+        Decision { records: self.note_records(changes.collect()), response: () }
     }
 
     /// Brokers cannot search a closed log, so an erasure purges the deleted topics with this name.
     pub(crate) fn purge_earlier(&self, name: &str) -> Vec<MetadataRecord> {
         let earlier = self.image.kept_topics().filter(|(_, head)| head.name == name);
-        self.note_records(earlier.flat_map(|(id, _)| self.without_notes(id)).collect())
+        self.note_records(earlier.flat_map(|(id, _)| self.purge(id)).collect())
     }
 
     /// Removes the notes of one topic.
     pub(crate) fn forget_deletion(&self, id: TopicId) -> Vec<MetadataRecord> {
         self.note_records(self.without_notes(id))
+    }
+
+    /// Removes the notes of a topic. If that makes its deletion final, a short note says so.
+    fn purge(&self, id: TopicId) -> Changes {
+        let mut changes = self.without_notes(id);
+        if let Some(head) = self.image.deletion(id).filter(|_| self.image.is_kept(id)) {
+            let partitions = self.image.deleted_partitions(id).into_iter();
+            let brokers = partitions.flat_map(|partition| partition.replicas).collect();
+            let purged = Purged { name: head.name, seen_ms: head.deleted_ms + SEEN_MS, brokers };
+            changes.insert(deleted::purged_name(id), Some(text(&purged)));
+        }
+        changes
+    }
+
+    /// When no broker needs the note any more. One that is down needs it until it returns or is unregistered.
+    fn end_of(&self, purged: &Purged) -> WallMs {
+        let mut brokers =
+            purged.brokers.iter().filter_map(|id| self.image.brokers.get(&BrokerId(*id)));
+        WallMs(if brokers.all(|broker| broker.is_active()) { purged.seen_ms } else { i64::MAX })
     }
 
     fn notes_of(&self, topic: &TopicImage, now_ms: WallMs, retention_ms: i64) -> ConfigMap {

@@ -6,6 +6,7 @@ mod bugs;
 mod changes;
 mod cluster;
 mod conflicts;
+mod deleted_topics;
 mod disk_space;
 mod features;
 mod internal_topics;

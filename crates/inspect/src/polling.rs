@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
@@ -29,7 +29,13 @@ impl Polling {
 
     /// Returns when the next request is due.
     pub async fn pause(self) {
-        sleep((self.waited() / PARTS).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        sleep_until(self.next()).await;
+    }
+
+    /// The end of a [`pause`](Self::pause) that begins now.
+    #[must_use]
+    pub fn next(self) -> Instant {
+        Instant::now() + (self.waited() / PARTS).clamp(PAUSE_MIN, PAUSE_MAX)
     }
 }
 

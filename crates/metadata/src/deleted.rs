@@ -4,7 +4,7 @@
 
 use kalda_extensions::settings::STORED_NAME;
 use kalda_extensions::state::deleted::{BROKER, parse, text};
-pub use kalda_extensions::state::deleted::{Head, Partition};
+pub use kalda_extensions::state::deleted::{Head, Partition, Purged};
 use kalda_model::{BrokerId, TopicId};
 use kalda_protocol::stored::metadata::ConfigRecord;
 
@@ -13,6 +13,7 @@ use crate::{ConfigMap, ConfigResource, Image, ResourceType, TopicImage};
 /// Groups keep their offsets in a deleted topic under this prefix and its id. No topic can have such a name.
 pub const OFFSETS_PREFIX: &str = "(deleted) ";
 const HEAD: &str = "topic ";
+const PURGED: &str = "purged ";
 /// So many partitions fit into a note.
 const PARTITIONS_PER_NOTE: usize = 100;
 
@@ -37,6 +38,12 @@ pub fn notes(
     let settings =
         settings.iter().map(|(name, value)| (format!("{id} setting {name}"), value.clone()));
     [(format!("{HEAD}{id}"), text(head))].into_iter().chain(parts).chain(settings).collect()
+}
+
+/// The name of the note with a [`Purged`].
+#[must_use]
+pub fn purged_name(id: TopicId) -> String {
+    format!("{PURGED}{id}")
 }
 
 /// The topic whose first note this record writes or removes.
@@ -86,6 +93,12 @@ impl Image {
     pub fn deletion(&self, id: TopicId) -> Option<Head> {
         let notes = self.configs.of(&ConfigResource::deleted_topics())?;
         parse(notes.get(&format!("{HEAD}{id}"))?)
+    }
+
+    /// The topics of which a broker may still have logs, although their deletion is final.
+    pub fn purged_topics(&self) -> impl Iterator<Item = (TopicId, Purged)> {
+        let notes = self.deletion_notes_with(PURGED.to_owned());
+        notes.filter_map(|(id, note)| Some((id.parse().ok()?, parse(note)?)))
     }
 
     /// The topics that are deleted, and can be brought back.

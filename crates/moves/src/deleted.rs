@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kalda_client::admin::GroupListing;
-use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
+use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::state::deleted::{Head, KeptLog, Partition, QUERY, Report};
 use kalda_inspect::polling::Polling;
 use kalda_model::TopicId;
@@ -14,10 +14,11 @@ use kalda_protocol::messages::delete_topics::{
 };
 use tokio::task::JoinSet;
 
+use crate::Result;
 use crate::error::{check, refuse};
 use crate::leaders::any_broker;
+use crate::query::Watch;
 use crate::retries::Retries;
-use crate::{Result, query};
 
 /// How long a broker has for its report.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -141,6 +142,10 @@ impl Deleted {
         let ends = (0..).zip(&self.partitions).filter_map(|(index, remains)| {
             Some((TopicPartition::new(name, index), remains.log()?.1.high_watermark))
         });
+        let id = self.id.to_string();
+        // A leader serves its logs when its report lacks the topic. The offsets decide, whatever the reports say.
+        let _failed =
+            reports_without(admin, 6 * PATIENCE, |report| report.topics.contains_key(&id)).await;
         let (mut ends, polling) = (BTreeMap::from_iter(ends), Polling::start());
         loop {
             let asked = ends.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
@@ -218,17 +223,12 @@ impl Deleted {
     pub async fn purge(&self, admin: &Admin) -> Result<Vec<i32>> {
         send(admin, DeletedTopicStep { topic_id: self.id, name: None, ..Default::default() })
             .await?;
-        let (id, polling) = (self.id.to_string(), Polling::start());
-        loop {
-            let reports = reports(admin).await?;
-            let has_it =
-                |report: &Report| report.topics.contains_key(&id) || report.logs.contains_key(&id);
-            if !reports.values().any(has_it) || polling.waited() >= Duration::from_secs(60) {
-                let is_left = |broker: &i32| reports.get(broker).is_none_or(has_it);
-                return Ok(self.brokers.iter().copied().filter(is_left).collect());
-            }
-            polling.pause().await;
-        }
+        let id = self.id.to_string();
+        let has_it =
+            |report: &Report| report.topics.contains_key(&id) || report.logs.contains_key(&id);
+        let reports = reports_without(admin, Duration::from_secs(60), has_it).await?;
+        let is_left = |broker: &i32| reports.get(broker).is_none_or(has_it);
+        Ok(self.brokers.iter().copied().filter(is_left).collect())
     }
 }
 
@@ -237,12 +237,13 @@ impl Deleted {
 /// # Errors
 /// The cluster fails.
 pub async fn list(admin: &Admin) -> Result<Vec<Deleted>> {
-    let polling = Polling::start();
-    let mut reports = reports(admin).await?;
+    let watch = Watch::start();
+    let mut reports = reports(admin, &watch).await?;
     // A broker that has not seen a deletion yet would seem to lack the logs.
-    while !agree(&reports) && polling.waited() < PATIENCE {
-        polling.pause().await;
-        reports = self::reports(admin).await?;
+    while !agree(&reports) && watch.waited() < PATIENCE {
+        let last = reports.iter().min_by_key(|(_, report)| report.metadata_end);
+        watch.changed(admin, last.map(|(id, _)| BrokerId(*id))).await;
+        reports = self::reports(admin, &watch).await?;
     }
     let topics = BTreeMap::from_iter(reports.values().flat_map(|report| &report.topics));
     let deleted = topics.into_iter().filter_map(|(id, (head, partitions))| {
@@ -299,13 +300,30 @@ fn agree(reports: &BTreeMap<i32, Report>) -> bool {
     reports.values().zip(reports.values().skip(1)).all(|(one, next)| one.topics == next.topics)
 }
 
+/// The reports when no broker that responds `is_behind`, or after `wait_max`.
+async fn reports_without(
+    admin: &Admin,
+    wait_max: Duration,
+    is_behind: impl Fn(&Report) -> bool,
+) -> Result<BTreeMap<i32, Report>> {
+    let watch = Watch::start();
+    loop {
+        let reports = reports(admin, &watch).await?;
+        match reports.iter().find(|(_, report)| is_behind(report)) {
+            Some((id, _)) if watch.waited() < wait_max => {
+                watch.changed(admin, Some(BrokerId(*id))).await
+            }
+            _ => return Ok(reports),
+        }
+    }
+}
+
 /// The reports of the brokers that respond.
-async fn reports(admin: &Admin) -> Result<BTreeMap<i32, Report>> {
+async fn reports(admin: &Admin, watch: &Watch) -> Result<BTreeMap<i32, Report>> {
     let mut asked = JoinSet::new();
     for node in admin.nodes().await? {
-        let admin = admin.with_timeout(PATIENCE);
-        asked
-            .spawn(async move { (node.id.0, query::call::<Report>(&admin, node.id, QUERY).await) });
+        let (admin, watch) = (admin.with_timeout(PATIENCE), watch.clone());
+        asked.spawn(async move { (node.id.0, watch.call::<Report>(&admin, node.id, QUERY).await) });
     }
     let (responded, silent): (Vec<_>, Vec<_>) =
         asked.join_all().await.into_iter().partition(|(_, report)| report.is_ok());

@@ -82,6 +82,14 @@ pub async fn of(admin: &Admin, topic: &str) -> Result<Kind> {
 /// # Errors
 /// The cluster refuses, or does not respond.
 pub async fn all(admin: &Admin) -> Result<BTreeMap<String, Kind>> {
+    match all_from_one_broker(admin).await {
+        // That broker may have just been fenced.
+        Err(Error::Disconnected { .. }) => all_from_one_broker(admin).await,
+        kinds => kinds,
+    }
+}
+
+async fn all_from_one_broker(admin: &Admin) -> Result<BTreeMap<String, Kind>> {
     let broker = admin.random_connection().await?;
     let request = MetadataRequest {
         topics: None,

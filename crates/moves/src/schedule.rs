@@ -3,7 +3,7 @@
 use kalda_client::Admin;
 use kalda_client::admin::{ConfigResource, ResourceType};
 
-use crate::query::{self, Facts, Query};
+use crate::query::{self, Facts, Query, Schedule, Watch};
 use crate::{Result, Summary};
 
 /// The schedule and its last result.
@@ -25,6 +25,51 @@ pub struct Status {
     pub running: Vec<i32>,
     /// Why the last attempt failed, for each broker at which it did.
     pub errors: Vec<String>,
+}
+
+/// What a command waits for after it has changed the settings.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Awaited {
+    /// All brokers have applied them.
+    Settings,
+    /// A backup has also succeeded or failed since then.
+    FirstResult,
+}
+
+/// Waits without a limit.
+///
+/// # Errors
+/// A broker refuses, or cannot be reached.
+pub async fn wait(admin: &Admin, awaited: Awaited) -> Result<()> {
+    // If the settings are the same as before, the brokers would still report their last failure.
+    query::tell_all(admin, Query::RetryBackup).await?;
+    let (watch, mut newest) = (Watch::start(), None);
+    loop {
+        let mut all = Vec::new();
+        for node in admin.nodes().await? {
+            let state =
+                watch.call::<(Schedule, i64)>(admin, node.id, &Query::Schedule.text()).await?;
+            // A broker of an earlier release says nothing about its metadata.
+            let state = match state {
+                Some((schedule, end)) => Some((schedule, Some(end))),
+                None => query::ask(admin, node.id, Query::Facts)
+                    .await?
+                    .map(|facts: Facts| (facts.schedule, None)),
+            };
+            all.extend(state.map(|(schedule, end)| (node.id, schedule, end)));
+        }
+        // The broker that has passed the settings on has applied them.
+        let newest = *newest.get_or_insert(all.iter().filter_map(|(.., end)| *end).max());
+        let behind = all.iter().find(|(.., end)| end.is_some() && *end < newest);
+        let has_result = all.iter().any(|(_, schedule, _)| {
+            schedule.error.is_some() || schedule.newest.is_some() && !schedule.is_running
+        });
+        if behind.is_none() && (has_result || awaited == Awaited::Settings) {
+            return Ok(());
+        }
+        let running = all.iter().min_by_key(|(id, schedule, _)| (!schedule.is_running, *id));
+        watch.changed(admin, behind.or(running).map(|(id, ..)| *id)).await;
+    }
 }
 
 /// Asks every running broker. It does not need the object store.
@@ -62,7 +107,9 @@ pub async fn status(admin: &Admin) -> Result<Status> {
 pub async fn facts(admin: &Admin) -> Result<Vec<(i32, Facts)>> {
     let mut all = Vec::new();
     for node in admin.nodes().await? {
-        all.extend(query::ask(admin, node.id, Query::Facts).await?.map(|facts| (node.id.0, facts)));
+        let asked = query::ask(admin, node.id, Query::Facts);
+        let facts = query::while_running(admin, node.id, asked).await.transpose()?;
+        all.extend(facts.flatten().map(|facts| (node.id.0, facts)));
     }
     all.sort_by_key(|(id, _)| *id);
     Ok(all)

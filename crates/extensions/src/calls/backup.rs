@@ -14,6 +14,12 @@ pub const PRODUCER_ID_GAP: i64 = 1 << 24;
 pub enum Query {
     /// Returns what the broker knows.
     Facts,
+    /// Returns the state of the scheduled backups, and the end of the metadata that the broker has applied.
+    Schedule,
+    /// Repeats a scheduled backup now, if the last one has failed.
+    RetryBackup,
+    /// Begins the next round of the mirror now.
+    RetryMirror,
     /// Returns all SCRAM credentials, or nothing if the broker keeps them to itself.
     Credentials,
     /// Returns the report of the mirror.

@@ -2,6 +2,9 @@
 //!
 //! A call is a text in a tagged field of DescribeCluster, and so is its result. A node returns an empty text for a
 //! call that it does not know, and Apache Kafka for every call.
+//!
+//! A client that waits for a change sends the [`checksum`] of its last result, and the node holds the call until the
+//! result changes.
 
 /// Gives a query its text: the `PREFIX` of its module, and then the query as JSON.
 macro_rules! json_query {
@@ -105,6 +108,12 @@ pub enum Right<'a> {
     OfEachItem,
 }
 
+/// Identifies the result of a call.
+#[must_use]
+pub fn checksum(result: &str) -> i32 {
+    kalda_records::crc32c(result.as_bytes()).cast_signed()
+}
+
 /// The text of [`Call::Find`].
 #[must_use]
 pub fn find(hash: u32, topic: &str) -> String {
@@ -189,6 +198,21 @@ impl<'a> Call<'a> {
         }
     }
 
+    /// Whether a node may hold the call, and repeat it after each event.
+    #[must_use]
+    pub fn can_be_held(&self) -> bool {
+        matches!(
+            self,
+            Self::Deleted
+                | Self::Backup(backup::Query::Schedule | backup::Query::Mirror)
+                | Self::Erase(
+                    _,
+                    erase::Query::List | erase::Query::Status { .. } | erase::Query::Mirrors
+                )
+                | Self::Store(store::Query::Status | store::Query::Progress { .. })
+        )
+    }
+
     /// No pattern here is a catch-all, so a new call does not compile without its right.
     #[must_use]
     pub fn right(&self) -> Right<'_> {
@@ -202,6 +226,7 @@ impl<'a> Call<'a> {
             Self::Backup(
                 Backup::Credentials | Backup::Mirror | Backup::Paused | Backup::Reserve { .. },
             ) => Right::AlterCluster,
+            Self::Backup(Backup::RetryBackup | Backup::RetryMirror) => Right::AlterCluster,
             // It names all topics, groups and users, with their settings and rights.
             Self::Changes => Right::AlterCluster,
             // The findings name all topics, and the work loads the store.
@@ -235,7 +260,7 @@ impl<'a> Call<'a> {
             Self::Erase(topic, Erase::List | Erase::Status { .. } | Erase::Mirrors) => {
                 Right::WatchErasure(topic)
             }
-            Self::Backup(Backup::Facts | Backup::Creations)
+            Self::Backup(Backup::Facts | Backup::Schedule | Backup::Creations)
             | Self::Controllers
             | Self::Builds
             | Self::Jobs

@@ -1,7 +1,7 @@
 //! What the cluster keeps of a deleted topic, so that an operator can bring it back. The controller has notes on
 //! broker -3, and each broker has the closed logs. See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -22,6 +22,17 @@ pub struct Head {
     pub until_ms: i64,
     /// The id of its source, if it is a view.
     pub source: Option<String>,
+}
+
+/// A topic whose deletion is final. A broker that has missed the deletion may remove its logs only because of this note.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Purged {
+    /// The name that it had.
+    pub name: String,
+    /// From then on, a broker that is active has seen the deletion.
+    pub seen_ms: i64,
+    /// The brokers of its replicas.
+    pub brokers: BTreeSet<i32>,
 }
 
 /// A partition of a deleted topic.
@@ -57,6 +68,8 @@ pub struct KeptLog {
 /// What a broker knows, by topic id.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
+    /// The end of the metadata that it has applied.
+    pub metadata_end: i64,
     /// The topics that can be brought back.
     pub topics: BTreeMap<String, (Head, Vec<Partition>)>,
     /// The logs on its disks, also those that it is about to remove.

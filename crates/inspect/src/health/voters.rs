@@ -53,6 +53,7 @@ fn running_observers(quorum: &QuorumDescription) -> impl Iterator<Item = &Quorum
 /// The voters that send no fetch from now on. One that has just ended does not lag yet.
 pub(super) async fn silent(admin: &Admin) -> Result<Vec<BrokerId>> {
     let (mut since, mut silent, mut polling) = (None, Vec::new(), Polling::start());
+    let whole = polling;
     loop {
         let mut is_last = polling.waited() >= FETCH_WAIT;
         let quorum = admin.describe_quorum().await?;
@@ -65,7 +66,8 @@ pub(super) async fn silent(admin: &Admin) -> Result<Vec<BrokerId>> {
             it.id != quorum.leader && it.last_fetch_ms <= since.map(|it| it.1)
         };
         silent = quorum.voters.iter().filter(is_silent).map(|it| it.id).collect();
-        if silent.is_empty() || is_last {
+        // A quorum that keeps electing leaders is not healthy either.
+        if silent.is_empty() || is_last || whole.waited() >= 5 * FETCH_WAIT {
             break;
         }
         polling.pause().await;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId, OffsetSpec, TopicPartition};
 use kalda_env::Rng;
-use kalda_inspect::polling::Polling;
 
 use super::{Bound, ErasurePlace, ErasureTarget, Kind, Mirrors, Order, Query, Reply, SetAside};
 use crate::error::{refuse, waiting_for};
+use crate::query::Watch;
 use crate::retries::Retries;
 use crate::{Error, Result};
 
@@ -50,7 +50,9 @@ pub struct ErasureReport {
     /// The most that a broker has reported as removed. It forgets some of it at a restart.
     removed: BTreeMap<(Kind, Option<i32>, i32), ErasurePlace>,
     clean_rounds: u32,
-    polling: Polling,
+    watch: Watch,
+    /// Whether the last round has asked for the backups.
+    were_backups_due: bool,
 }
 
 /// The orders of a topic that are not closed. It fails unless every running broker can erase.
@@ -61,7 +63,7 @@ pub async fn open_orders(admin: &Admin, topic: &str) -> Result<Vec<Order>> {
     let mut texts = BTreeSet::new();
     let mut outcome = Err(waiting_for("a broker"));
     for broker in admin.nodes().await? {
-        match ask(admin, broker.id, topic, &Query::List).await {
+        match ask(admin, &Watch::start(), broker.id, topic, &Query::List).await {
             Ok(Reply::Orders(orders)) => {
                 texts.extend(orders);
                 outcome = Ok(());
@@ -134,9 +136,9 @@ pub async fn prepare(
 /// # Errors
 /// The cluster refuses, or does not respond. In the second case the order may be stored.
 pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
-    let (mut query, polling) = (Query::Place(order.to_string()), Polling::start());
-    while polling.waited() < ORDER_WAIT {
-        let Reply::Orders(texts) = ask_any(admin, topic, &query).await? else {
+    let (mut query, watch) = (Query::Place(order.to_string()), Watch::start());
+    while watch.waited() < ORDER_WAIT {
+        let (broker, Reply::Orders(texts)) = ask_any(admin, &watch, topic, &query).await? else {
             return refuse("the broker has not stored the order");
         };
         let mut orders = texts.iter().filter_map(|text| Order::parse(text));
@@ -144,8 +146,9 @@ pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
             return Ok(stored);
         }
         // The controller has stored it, but the metadata of the broker is behind.
-        query = Query::List;
-        polling.pause().await;
+        if std::mem::replace(&mut query, Query::List) == Query::List {
+            watch.changed(admin, Some(broker)).await;
+        }
     }
     Err(waiting_for("a broker to show the erasure. It is ordered; follow it with --resume"))
 }
@@ -155,7 +158,7 @@ pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
 /// # Errors
 /// The cluster refuses, or does not respond.
 pub async fn close(admin: &Admin, topic: &str, id: u64) -> Result<()> {
-    ask_any(admin, topic, &Query::Close(id)).await.map(drop)
+    ask_any(admin, &Watch::start(), topic, &Query::Close(id)).await.map(drop)
 }
 
 /// As [`close`]. Mirrors that have not begun, and restores, will not apply the order.
@@ -163,51 +166,67 @@ pub async fn close(admin: &Admin, topic: &str, id: u64) -> Result<()> {
 /// # Errors
 /// The cluster refuses, or does not respond.
 pub async fn withdraw(admin: &Admin, topic: &str, id: u64) -> Result<()> {
-    ask_any(admin, topic, &Query::Withdraw(id)).await.map(drop)
+    ask_any(admin, &Watch::start(), topic, &Query::Withdraw(id)).await.map(drop)
 }
 
-/// The mirrors that follow a topic. `None` if no broker can tell.
+/// The mirrors that follow a topic, with the broker that tells of them. `None` if no broker can.
 ///
 /// # Errors
 /// The cluster refuses, or does not respond.
-pub async fn mirrors(admin: &Admin, topic: &str) -> Result<Option<Mirrors>> {
-    match crate::query::call_any(admin, &Query::Mirrors.text(topic)).await? {
-        Some(Reply::Mirrors(mirrors)) => Ok(Some(mirrors)),
-        Some(Reply::Refused(why)) => refuse(why),
+pub async fn mirrors(
+    admin: &Admin,
+    watch: &Watch,
+    topic: &str,
+) -> Result<Option<(BrokerId, Mirrors)>> {
+    match watch.call_any(admin, &Query::Mirrors.text(topic)).await? {
+        Some((broker, Reply::Mirrors(mirrors))) => Ok(Some((broker, mirrors))),
+        Some((_, Reply::Refused(why))) => refuse(why),
         _ => Ok(None),
     }
 }
 
-async fn ask(admin: &Admin, broker: BrokerId, topic: &str, query: &Query) -> Result<Reply> {
-    try_ask(admin, broker, topic, query).await?.map_or_else(|| unable(broker), Ok)
+async fn ask(
+    admin: &Admin,
+    watch: &Watch,
+    broker: BrokerId,
+    topic: &str,
+    query: &Query,
+) -> Result<Reply> {
+    try_ask(admin, watch, broker, topic, query).await?.map_or_else(|| unable(broker), Ok)
 }
 
 /// `None` if the broker does not know the query.
 async fn try_ask(
     admin: &Admin,
+    watch: &Watch,
     broker: BrokerId,
     topic: &str,
     query: &Query,
 ) -> Result<Option<Reply>> {
     let query = query.text(topic);
-    let asked = tokio::time::timeout(RESPONSE_MAX, crate::query::call(admin, broker, &query)).await;
+    let asked = tokio::time::timeout(RESPONSE_MAX, watch.call(admin, broker, &query)).await;
     match asked.map_err(|_| waiting_for(format!("broker {broker}")))?? {
         Some(Reply::Refused(why)) => refuse(why),
         reply => Ok(reply),
     }
 }
 
-fn unable(broker: BrokerId) -> Result<Reply> {
+fn unable<T>(broker: BrokerId) -> Result<T> {
     refuse(format!(
         "broker {broker} cannot erase records: it runs Apache Kafka or an earlier release of Kalda"
     ))
 }
 
-async fn ask_any(admin: &Admin, topic: &str, query: &Query) -> Result<Reply> {
+async fn ask_any(
+    admin: &Admin,
+    watch: &Watch,
+    topic: &str,
+    query: &Query,
+) -> Result<(BrokerId, Reply)> {
     let mut failure = Err(waiting_for("a broker"));
     for broker in admin.nodes().await? {
-        failure = match try_ask(admin, broker.id, topic, query).await {
-            Ok(Some(reply)) => return Ok(reply),
+        failure = match try_ask(admin, watch, broker.id, topic, query).await {
+            Ok(Some(reply)) => return Ok((broker.id, reply)),
             Ok(None) => unable(broker.id),
             Err(error) if error.is_retriable() => Err(error),
             Err(error) => return Err(error),
@@ -227,7 +246,8 @@ impl ErasureReport {
             places: Vec::new(),
             removed,
             clean_rounds: 0,
-            polling: Polling::start(),
+            watch: Watch::start(),
+            were_backups_due: false,
         }
     }
 
@@ -274,8 +294,10 @@ impl ErasureReport {
     /// A broker refuses. One that does not respond is a place that is not done.
     pub async fn ask_all(&mut self, admin: &Admin) -> Result<()> {
         let are_backups_due = self.clean_rounds >= CLEAN_ROUNDS;
-        if self.open().any(|(_, place)| !place.kind.comes_last()) || are_backups_due {
-            self.polling.pause().await;
+        let were_backups_due = std::mem::replace(&mut self.were_backups_due, are_backups_due);
+        let awaited = self.open().find(|(_, place)| are_backups_due || !place.kind.comes_last());
+        if let Some((broker, _)) = awaited.filter(|_| were_backups_due == are_backups_due) {
+            self.watch.changed(admin, Some(BrokerId(*broker))).await;
         }
         let query = Query::Status { id: self.order.id, are_backups_due };
         let mut places = Vec::new();
@@ -307,7 +329,7 @@ impl ErasureReport {
         broker: BrokerId,
         query: &Query,
     ) -> Result<Vec<ErasurePlace>> {
-        match ask(admin, broker, &self.topic, query).await {
+        match ask(admin, &self.watch, broker, &self.topic, query).await {
             Ok(Reply::Places(places)) => Ok(places),
             Err(error) if !error.is_retriable() => Err(error),
             _ => Ok(vec![ErasurePlace::obstacle("it does not respond")]),

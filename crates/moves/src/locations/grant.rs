@@ -13,6 +13,7 @@ use kalda_protocol::messages::incremental_alter_configs::{
 
 use super::{ALLOWED_FILE, Allowed, Use};
 use crate::error::refuse;
+use crate::query::while_running;
 use crate::retries::Retries;
 use crate::{Error, Notes, Result};
 
@@ -43,7 +44,8 @@ pub async fn ensure_allowed(
 ) -> Result<()> {
     let mut local = Vec::new();
     for node in admin.nodes().await? {
-        if let Some(refusal) = refusal(admin, node.id, settings).await? {
+        let asked = while_running(admin, node.id, refusal(admin, node.id, settings)).await;
+        if let Some(refusal) = asked.transpose()?.flatten() {
             match own_directory(admin, node.id).await {
                 Some(directory) => local.push((node.id, directory.join(ALLOWED_FILE))),
                 None => return refuse(refusal),

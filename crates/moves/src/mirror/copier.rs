@@ -104,16 +104,24 @@ pub(super) async fn run(shared: &Arc<dyn Host>, plan: &MirrorPlan, filter: &Filt
         if copier.led.values().any(Option::is_some) {
             copier.report(failure.as_ref());
         }
+        let retries = host.retries();
         failure = copier.tick().await.err();
         copier.report(failure.as_ref());
+        host.announce();
         let is_refused = failure.as_ref().is_some_and(|error| !error.is_retriable());
         let next = Instant::now() + if is_refused { REFUSED_PAUSE } else { TICK };
+        let wanted = copier.wanted.clone();
+        let is_due = || {
+            host.retries() != retries || !is_refused && BTreeSet::from_iter(host.led()) != wanted
+        };
+        let mut due = host.until(&is_due);
         while Instant::now() < next {
             if failure.is_none() {
                 copier.begin_steps();
             }
             tokio::select! {
                 biased;
+                () = &mut due => break,
                 Some(ended) = copier.steps.join_next() => {
                     let (leader, jobs) = ended.expect("a step does not panic");
                     copier.on_step(leader, jobs);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kalda_client::OffsetSpec::Latest;
 use kalda_client::TopicPartition;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
 use super::epochs::{self, Above};
 use super::erasures::Erasures;
@@ -57,6 +57,7 @@ pub(super) async fn run(
     let (mut source, target, mut memory) = (plan.connect(host)?, host.client()?, Memory::default());
     loop {
         let (began, mut has_failed, mut is_refused) = (Instant::now(), false, false);
+        let retries = host.retries();
         let before = host.report().lock().survey.clone().unwrap_or_default();
         let clusters = Clusters { source: &source, target: &target };
         let mut survey = match host.has_duty() {
@@ -80,8 +81,10 @@ pub(super) async fn run(
         let problems = survey.iter().flat_map(|it| &it.problems);
         problems.filter(|it| !before.problems.contains(it)).for_each(|it| host.warn(&it.text));
         host.report().lock().survey = survey;
+        host.announce();
         let pause = if is_refused { PAUSE_MAX } else { 2 * began.elapsed() };
-        sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        let is_asked = || host.retries() != retries;
+        let _due = timeout(pause.clamp(PAUSE_MIN, PAUSE_MAX), host.until(&is_asked)).await;
         if is_refused {
             // What another source lacks has not been deleted.
             (memory.groups, memory.erasures) = Default::default();
@@ -119,6 +122,9 @@ async fn round(
     copied.lock().on_round(&source, &target, &changes, &ends);
     survey.problems.extend(memory.erasures.follow(clusters.target, &target).await);
     copied.lock().erasures = memory.erasures.sequences(&source, &target);
+    // The metadata of the target can lack a topic that this round has created.
+    let unseen = changes.new.iter().filter(|new| !target.topics.contains_key(&new.name));
+    survey.notes.extend(unseen.map(|new| format!("{}: it is not in this cluster yet", new.name)));
     survey.problems.extend(changes.problems);
     survey.notes.extend(changes.notes);
     survey.problems.extend(memory.rare.iter().flat_map(|it| it.problems.clone()));

@@ -9,7 +9,6 @@ use std::time::Duration;
 use kalda_client::{Admin, TopicPartition, Uuid};
 use kalda_extensions::state::hold::ERASURES;
 use kalda_extensions::state::mirror::is_copy;
-use kalda_inspect::polling::Polling;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
@@ -20,7 +19,7 @@ use super::{Host, MirrorPlan, MirrorReport};
 use crate::Result;
 use crate::hold::{Hold, Needs};
 use crate::leaders::Offsets;
-use crate::query::{self, Query};
+use crate::query::{Query, Watch};
 
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long the end of a mirror waits for the release. Otherwise the holds expire.
@@ -101,7 +100,9 @@ pub(super) async fn run(host: &dyn Host, plan: &MirrorPlan, copied: &Mutex<Copie
             host.report().lock().is_holding |= !there.is_empty();
             tokio::join!(in_source.update(&there), in_target.update(&here));
             host.report().lock().is_holding = !there.is_empty();
-            sleep(PAUSE).await;
+            host.announce();
+            let has_changed = || copied.lock().needs(host).0 != there;
+            let _due = timeout(PAUSE, host.until(&has_changed)).await;
             // The operator may have corrected the file.
             if !in_source.is_accepted() && plan.login()? != login {
                 break;
@@ -120,12 +121,12 @@ pub(super) async fn copier(target: &Admin) -> Result<String> {
 
 /// The brokers release the holds of switched topics, but only while they have the plan.
 pub(super) async fn await_release(target: &Admin) {
-    let polling = Polling::start();
+    let (watch, text) = (Watch::start(), Query::Mirror.text());
     let waiting = async {
         for node in target.nodes().await.unwrap_or_default() {
-            let ask = || query::ask::<MirrorReport>(target, node.id, Query::Mirror);
+            let ask = || watch.call::<MirrorReport>(target, node.id, &text);
             while ask().await.ok().flatten().is_some_and(|it| it.is_holding) {
-                polling.pause().await;
+                watch.changed(target, Some(node.id)).await;
             }
         }
     };

@@ -38,6 +38,7 @@ pub async fn accept(target: &Admin) -> Result<Vec<String>> {
         }
         accepted.push(problem.to_owned());
     }
+    super::report::await_accepted(target, &accepted).await?;
     Ok(accepted)
 }
 

@@ -46,7 +46,7 @@ use parking_lot::Mutex;
 use crate::Result;
 pub use losses::accept;
 pub use plan::{MirrorPlan, ProducerIds, followed_origin};
-pub use report::{MirrorReport, Problem, Status, Survey, TopicStatus, status};
+pub use report::{MirrorReport, Problem, Status, Survey, TopicStatus, await_begin, status};
 pub use schemas::verify_schemas;
 pub use start::{StartOptions, start, start_with};
 pub use switch::{
@@ -75,9 +75,18 @@ pub trait Host: Send + Sync {
     fn setting(&self, topic: &str, name: &str) -> Option<String>;
     /// What it tells the tool.
     fn report(&self) -> &Mutex<MirrorReport>;
+    /// Wakes those who wait for a change of the report.
+    fn announce(&self);
+    /// How often a command has asked for the next round.
+    fn retries(&self) -> u64;
+    /// Tests the condition after each change of the metadata, the report or the retries.
+    fn until<'a>(&'a self, is_due: &'a (dyn Fn() -> bool + Sync)) -> Event<'a>;
     /// Logs a warning.
     fn warn(&self, text: &str);
 }
+
+/// Ends when a condition holds.
+pub type Event<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 /// Ends when the imports are committed.
 pub type Importing = Pin<Box<dyn Future<Output = Vec<ImportResult>> + Send>>;

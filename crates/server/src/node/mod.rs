@@ -65,7 +65,11 @@ pub(crate) struct Node {
     dynamic: RwLock<DynamicSettings>,
     /// The end of the metadata that this node has applied.
     published: Watched<Offset>,
-    /// When it applied them, on the monotonic clock in milliseconds.
+    /// The end of the committed metadata that it has received.
+    received: AtomicI64,
+    /// Changes with the metadata, and with the progress of work that a command may wait for.
+    events: Watched<()>,
+    /// When it last applied metadata, on the monotonic clock in milliseconds.
     published_ms: AtomicI64,
     epoch: AtomicI64,
     /// The `kraft.version` of the cluster, as far as this node knows.
@@ -101,6 +105,8 @@ impl Node {
             page_readers: Arc::new(Semaphore::new(aside::PAGE_READERS_MAX)),
             image: RwLock::default(),
             published: Watched::default(),
+            received: AtomicI64::new(0),
+            events: Watched::default(),
             published_ms: AtomicI64::new(0),
             epoch: AtomicI64::new(-1),
             kraft_version: AtomicI16::new(0),
@@ -114,6 +120,26 @@ impl Node {
         *self.image.write() = Arc::new(image);
         self.published.replace(end);
         self.published_ms.store(self.clock.monotonic_ms().0, Ordering::Relaxed);
+        self.announce();
+    }
+
+    /// Wakes the held calls, because their results may have changed.
+    pub(crate) fn announce(&self) {
+        self.events.replace(());
+    }
+
+    /// Watches for [`Self::announce`].
+    pub(crate) fn events(&self) -> Watcher<()> {
+        self.events.subscribe()
+    }
+
+    /// The metadata publisher has got the metadata up to `end`.
+    pub(crate) fn on_received(&self, end: Offset) {
+        self.received.store(end.0, Ordering::Relaxed);
+    }
+
+    pub(crate) fn received_end(&self) -> Offset {
+        Offset(self.received.load(Ordering::Relaxed))
     }
 
     /// The current committed metadata.

@@ -89,10 +89,15 @@ impl Housekeeper {
     fn request_log_starts(&self) -> oneshot::Receiver<Unwritten> {
         let (sender, written) = oneshot::channel();
         self.waiting.lock().push(sender);
+        self.wake();
+        written
+    }
+
+    /// Begins the next round now.
+    pub(crate) fn wake(&self) {
         if let Some(worker) = &*self.worker.lock() {
             worker.waker().wake();
         }
-        written
     }
 
     pub(super) fn serve_waiting(&self, node: &Node) {

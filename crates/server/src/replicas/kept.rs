@@ -26,6 +26,8 @@ pub(crate) struct KeptLogs {
     logs: Mutex<BTreeMap<Key, Kept>>,
     /// The topics that are coming back. Until the publisher has published that, their logs are neither kept nor served.
     returning: Mutex<BTreeSet<TopicId>>,
+    /// Held while a doomed log gives up its name. It is taken before `logs`.
+    renaming: Mutex<()>,
 }
 
 /// A log in a deleted directory.
@@ -38,6 +40,8 @@ pub(crate) struct Kept {
     deleted_ms: i64,
     /// Whether it waits for its removal.
     is_doomed: bool,
+    /// Whether its name is free for the log of a later deletion.
+    is_aside: bool,
 }
 
 impl KeptLogs {
@@ -98,7 +102,8 @@ impl KeptLogs {
     ) {
         let deleted_ms = image.deletion(id).map_or(0, |head| head.deleted_ms);
         let (directory, topic) = (Arc::clone(directory), Arc::clone(&name.topic));
-        let kept = Kept { directory, path, offsets, topic, deleted_ms, is_doomed: false };
+        let kept =
+            Kept { directory, path, offsets, topic, deleted_ms, is_doomed: false, is_aside: false };
         self.logs.lock().insert((id, name.partition), kept);
         self.returning.lock().remove(&id);
     }
@@ -175,24 +180,61 @@ impl KeptLogs {
         }
     }
 
+    /// Frees the name for the log of a new deletion: that of an earlier one can still wait for its removal. Returns
+    /// whether the name is free.
+    pub(crate) fn make_room(&self, node: &Node, key: Key) -> bool {
+        if !self.has(key) {
+            return true;
+        }
+        let is_aside = self.set_aside(node, key).is_some_and(|kept| kept.is_aside);
+        let _renaming = self.renaming.lock();
+        if is_aside && let Some(Kept { directory, path, .. }) = self.logs.lock().remove(&key) {
+            directory.add_deleted(path, node.clock.monotonic_ms());
+        }
+        !self.has(key)
+    }
+
     /// Removes the files of the doomed logs with `remove`.
     pub(crate) fn remove_doomed(&self, node: &Node, remove: impl Fn(&DataDirectory, &Path)) {
-        let all = self.logs.lock();
-        let doomed = Vec::from_iter(
-            all.iter().filter(|(_, kept)| kept.is_doomed).map(|(key, kept)| (*key, kept.clone())),
-        );
-        drop(all);
-        for (key, Kept { directory, path, topic, .. }) in doomed {
-            // After a crash, a half removed log must not count as kept.
-            let unique = Uuid::from_bytes(kalda_env::random_uuid_bytes(&*node.rng));
-            let aside = directory.storage.draft_dir(&TopicPartition::new(topic, key.1), unique);
-            let is_renamed = node.disk.rename(&path, &aside).is_ok();
-            // The removal reports a disk that has failed.
+        let keys = self
+            .logs
+            .lock()
+            .iter()
+            .filter_map(|(key, kept)| kept.is_doomed.then_some(*key))
+            .collect::<Vec<_>>();
+        let doomed = keys.into_iter().filter_map(|key| Some((key, self.set_aside(node, key)?)));
+        let doomed = Vec::from_iter(doomed);
+        for directory in &node.directories {
+            let own = || doomed.iter().filter(|(_, kept)| Arc::ptr_eq(&kept.directory, directory));
+            if own().next().is_none() {
+                continue;
+            }
+            // After a crash, a half removed log must not count as kept. The removal reports a disk that has failed.
             let _failed = node.disk.sync_dir(directory.path());
-            remove(&directory, if is_renamed { &aside } else { &path });
+            own().for_each(|(_, kept)| remove(directory, &kept.path));
             let _failed = node.disk.sync_dir(directory.path());
-            self.logs.lock().extract_if(key..=key, |_, kept| kept.is_doomed).for_each(drop);
+            for (key, removed) in own() {
+                self.logs
+                    .lock()
+                    .extract_if(key..=key, |_, kept| kept.path == removed.path)
+                    .for_each(drop);
+            }
+            node.announce();
         }
+    }
+
+    /// Gives a doomed log a name without its topic id, unless the disk refuses that. Returns it with its path.
+    fn set_aside(&self, node: &Node, key: Key) -> Option<Kept> {
+        let _renaming = self.renaming.lock();
+        let mut kept = self.logs.lock().get(&key).filter(|kept| kept.is_doomed)?.clone();
+        let unique = Uuid::from_bytes(kalda_env::random_uuid_bytes(&*node.rng));
+        let name = TopicPartition::new(Arc::clone(&kept.topic), key.1);
+        let aside = kept.directory.storage.draft_dir(&name, unique);
+        if !kept.is_aside && node.disk.rename(&kept.path, &aside).is_ok() {
+            (kept.path, kept.is_aside) = (aside, true);
+            self.logs.lock().entry(key).and_modify(|known| known.clone_from(&kept));
+        }
+        Some(kept)
     }
 
     /// What this broker knows of all deleted topics. It looks at the files of each log.
@@ -200,8 +242,14 @@ impl KeptLogs {
         let topics = image
             .kept_topics()
             .map(|(id, head)| (id.to_string(), (head, image.deleted_partitions(id))));
-        let (mut report, all) =
-            (Report { topics: topics.collect(), ..Report::default() }, self.logs.lock().clone());
+        let (mut report, all) = (
+            Report {
+                metadata_end: image.end_offset.0,
+                topics: topics.collect(),
+                ..Report::default()
+            },
+            self.logs.lock().clone(),
+        );
         for ((id, index), Kept { directory, path, offsets, is_doomed, .. }) in all {
             let is_whole = !is_doomed
                 && (offsets.end == 0 || file_bytes(&directory, &path) >= offsets.file_bytes);

@@ -4,6 +4,7 @@ mod erasures;
 mod schedule;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use kalda_metadata::{Image, shrink};
 use kalda_moves::query::{Creations, Credential, Facts, Leadership, Query};
@@ -42,12 +43,23 @@ pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, 
                 erasures: erasures.collect(),
                 is_open_by_default: broker.cluster.access_control.is_open_by_default(),
                 schedule: broker.backups.state_of_settings(&broker.node),
-                metadata_end: Some(image.end_offset.0),
                 next_producer_id: image.next_producer_id,
                 coordinators: [InternalTopic::OFFSETS.name, InternalTopic::TRANSACTIONS.name]
                     .map(|topic| (topic.to_owned(), leaders(&image, topic)))
                     .into(),
             })
+        }
+        Query::Schedule => {
+            json!((broker.backups.state_of_settings(&broker.node), image.end_offset.0))
+        }
+        Query::RetryBackup => {
+            broker.backups.retry_if_failed();
+            json!(true)
+        }
+        Query::RetryMirror => {
+            broker.mirror_retries.fetch_add(1, Ordering::Relaxed);
+            broker.node.announce();
+            json!(true)
         }
         Query::Mirror => json!(*broker.mirror.lock()),
         Query::Paused => {

@@ -59,6 +59,8 @@ pub(crate) struct Broker {
     pub(crate) tables: super::tables::Tables,
     pub(crate) erasures: super::jobs::Followed,
     pub(crate) mirror: parking_lot::Mutex<kalda_moves::mirror::MirrorReport>,
+    /// How often a command has asked for the mirror's next round.
+    pub(crate) mirror_retries: std::sync::atomic::AtomicU64,
     pub(crate) registry: SchemaRegistry,
     warned_of_localhost: AtomicBool,
 }
@@ -152,6 +154,7 @@ impl Broker {
             tables: super::tables::Tables::default(),
             erasures: parking_lot::Mutex::default(),
             mirror: parking_lot::Mutex::default(),
+            mirror_retries: 0.into(),
             coordinators: Coordinators::new(&replicas),
             replicas,
             cluster,

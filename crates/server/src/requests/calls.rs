@@ -1,11 +1,14 @@
 //! Passes each of Kalda's own calls to its handler. `authorization/calls.rs` has checked its right.
 
+use std::time::Duration;
+
 use kalda_extensions::builds::{Build, Builds};
-use kalda_extensions::calls::Call;
 use kalda_extensions::calls::losses::{Query, Reply};
 use kalda_extensions::calls::node::{NodeQuery, SlowDisk};
+use kalda_extensions::calls::{Call, checksum};
 use kalda_partitions::Claim;
 use kalda_protocol::ErrorCode;
+use tokio::time::{Instant, timeout_at};
 
 use super::dispatch::RequestContext;
 use super::metrics::{clients, topic_bytes};
@@ -14,11 +17,36 @@ use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::replicas::{losses, tier};
 
+/// The client's next requests on the connection wait behind a held call.
+const HOLD_MAX: Duration = Duration::from_millis(500);
+/// After so many events that have changed nothing, the call ends and the client pauses.
+const LOOKS_MAX: usize = 16;
+
 /// The result of the call with this text; empty for one of a later release.
-pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, ErrorCode> {
+/// While the result has the `known` checksum, the call waits for the node's next event.
+pub(crate) async fn serve(
+    cx: &RequestContext,
+    text: &str,
+    known: i32,
+) -> Result<String, ErrorCode> {
     let Some(call) = Call::parse(text) else { return Ok(String::new()) };
+    cx.broker.clients.metrics.on_call(call.name());
+    if known == 0 || !call.can_be_held() {
+        return respond(cx, call).await;
+    }
+    let (mut events, deadline) = (cx.broker.node.events(), Instant::now() + HOLD_MAX);
+    for _ in 0..LOOKS_MAX {
+        let result = Box::pin(respond(cx, call.clone())).await?;
+        let is_over = checksum(&result) != known || Instant::now() >= deadline;
+        if is_over || timeout_at(deadline, events.changed()).await.is_err() {
+            return Ok(result);
+        }
+    }
+    respond(cx, call).await
+}
+
+async fn respond(cx: &RequestContext, call: Call<'_>) -> Result<String, ErrorCode> {
     let broker = &cx.broker;
-    broker.clients.metrics.on_call(call.name());
     match call {
         Call::Registry(text) => Box::pin(registry::select(cx, text)).await,
         Call::Backup(query) => Box::pin(backup::select(cx, query)).await,
@@ -54,6 +82,8 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
 /// The logs of purged topics show only their topic's id.
 async fn deleted(cx: &RequestContext) -> String {
     let (node, replicas) = (&cx.broker.node, std::sync::Arc::clone(&cx.broker.replicas));
+    // The deletion of a large topic can be confirmed before this broker has closed all its logs.
+    node.published(node.received_end()).await;
     let mut report =
         node.on_disk("kalda-deleted", move || replicas.kept.report(&replicas.node.image())).await;
     let control = &cx.broker.cluster.access_control;

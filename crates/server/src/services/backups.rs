@@ -35,7 +35,11 @@ async fn follow(broker: &Arc<Broker>, plan: &BackupSettings) {
         let until_due =
             |newest: &Summary| newest.time_ms.saturating_add(plan.interval_ms) - clock.wall_ms().0;
         let due_ms = state.lock().newest.as_ref().map_or(0, until_due);
-        let pause_ms = if due_ms > 0 {
+        // A retry has been promised if the state says so.
+        let is_early = due_ms > 0 && !state.lock().is_running;
+        // Another broker may have taken over since this one has failed.
+        let has_failed = state.lock().error.is_some();
+        let pause_ms = if is_early && (!has_failed || has_duty(broker).await) {
             due_ms.min(check_ms)
         } else if has_duty(broker).await {
             state.lock().is_running = true;
@@ -53,11 +57,13 @@ async fn follow(broker: &Arc<Broker>, plan: &BackupSettings) {
             *state.lock() = Schedule::default();
             check_ms
         };
+        broker.node.announce();
         let mut pause = std::pin::pin!(sleep(Duration::from_millis(pause_ms.unsigned_abs())));
         loop {
             tokio::select! {
                 biased;
                 () = &mut pause => break,
+                () = broker.backups.retry.notified() => break,
                 () = broker.backups.erasures.requested.notified() => erase(broker, plan).await,
             }
         }

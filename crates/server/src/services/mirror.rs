@@ -3,13 +3,14 @@
 //! It runs on a thread of its own, as a client with the login of the brokers.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId, Environment, TopicPartition};
 use kalda_metadata::ConfigResource;
 use kalda_moves::Error;
 use kalda_moves::locations::Use;
-use kalda_moves::mirror::{self, Host, Importing, Led, MirrorPlan, MirrorReport};
+use kalda_moves::mirror::{self, Event, Host, Importing, Led, MirrorPlan, MirrorReport};
 use kalda_protocol::messages::write_txn_markers::ImportPartition;
 use parking_lot::Mutex;
 
@@ -44,6 +45,7 @@ async fn follow(broker: &Arc<Broker>, plan: &MirrorPlan) {
             let report = MirrorReport::failed(plan, &error);
             if std::mem::replace(&mut *broker.mirror.lock(), report.clone()) != report {
                 tracing::warn!("mirror: {error}");
+                broker.node.announce();
             }
         }
         tokio::time::sleep(PAUSE).await;
@@ -100,6 +102,23 @@ impl Host for MirrorHost {
 
     fn report(&self) -> &Mutex<MirrorReport> {
         &self.0.mirror
+    }
+
+    fn announce(&self) {
+        self.0.node.announce();
+    }
+
+    fn retries(&self) -> u64 {
+        self.0.mirror_retries.load(Ordering::Relaxed)
+    }
+
+    fn until<'a>(&'a self, is_due: &'a (dyn Fn() -> bool + Sync)) -> Event<'a> {
+        Box::pin(async move {
+            let mut events = self.0.node.events();
+            while !is_due() {
+                events.changed().await;
+            }
+        })
     }
 
     fn warn(&self, text: &str) {

@@ -18,7 +18,7 @@ use kalda_metadata::ConfigResource;
 use kalda_metadata::config::topic_key;
 use kalda_moves::hold::{Hold, Needs};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::duty;
 use crate::cluster::notes::Change;
@@ -150,7 +150,7 @@ async fn work(broker: &Arc<Broker>, notes: &mpsc::Sender<Note>) -> Result<(), Er
             }
             let due = first_due(broker);
             if due.is_empty() && !has_erased {
-                sleep(PAUSE).await;
+                let _idle = timeout(PAUSE, broker.tables.requested.notified()).await;
             }
             let mut own = Vec::from_iter(due.iter().map(|it| holds.remove(&it.topic_id).flatten()));
             let turns =
@@ -291,6 +291,7 @@ async fn erase(broker: &Broker, all: &mut Erasures) -> bool {
                 (place.waits_for, *due_ms) = (error.to_string(), now_ms(broker) + retry_ms(&error))
             }
         }
+        broker.node.announce();
     }
     has_advanced
 }

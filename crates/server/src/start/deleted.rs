@@ -1,13 +1,14 @@
 //! Closes and keeps the logs of a deleted topic, and serves them again when it is back.
 //! See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_env::Disk;
+use kalda_metadata::shrink::STAGING_PREFIX;
 use kalda_metadata::{Changes, Image, TopicChange, TopicImage};
-use kalda_model::{DirectoryId, LeaderEpoch, Offset, TopicId, TopicPartition};
+use kalda_model::{DirectoryId, LeaderEpoch, Offset, TopicId, TopicPartition, Uuid};
 use kalda_partitions::hosted::{Closed, HostedPartition};
 use kalda_partitions::{Claim, TopicSettings};
 use kalda_protocol::ErrorCode;
@@ -32,13 +33,24 @@ const THREADS_MAX: usize = 16;
 /// Partitions, by topic id and index.
 pub(super) type KeptLogs = BTreeSet<(TopicId, i32)>;
 
-/// Keeps the logs of the topics that the `changes` delete. The caller deletes those that it does not return.
+/// The topics whose deletion this broker has missed, because they are back under other names. Their logs must leave
+/// their old names to new topics, and come back as on the other brokers.
+pub(super) fn renamed(before: &Image, image: &Image, changes: &Changes) -> Vec<Arc<TopicImage>> {
+    let old = changes.topics.keys().filter_map(|id| {
+        let (old, new) = (before.topics.by_id(*id)?, image.topics.by_id(*id)?);
+        (old.name != new.name && !old.name.starts_with(STAGING_PREFIX)).then(|| Arc::clone(old))
+    });
+    old.collect()
+}
+
+/// Keeps the logs of the topics that the `changes` delete or rename. The caller deletes those that it does not return.
 pub(super) async fn keep_all(broker: &Arc<Broker>, image: &Image, changes: &Changes) -> KeptLogs {
     let is_kept = |(id, change): &(&TopicId, &TopicChange)| {
         matches!(change, TopicChange::Removed(_)) && image.is_kept(**id)
     };
-    let topics = changes.topics.iter().filter(is_kept);
-    let all = Vec::from_iter(topics.flat_map(|(id, _)| broker.replicas.partitions.of_topic(*id)));
+    let renamed = renamed(&broker.node.image(), image, changes).into_iter().map(|topic| topic.id);
+    let topics = changes.topics.iter().filter(is_kept).map(|(id, _)| *id).chain(renamed);
+    let all = Vec::from_iter(topics.flat_map(|id| broker.replicas.partitions.of_topic(id)));
     await_flushes(broker, all.clone()).await;
     let kept = in_order(all.chunks(all.len().div_ceil(THREADS_MAX).max(1)), |some| {
         let (broker, image, mut some) = (Arc::clone(broker), image.clone(), some.to_vec());
@@ -75,10 +87,9 @@ async fn await_flushes(broker: &Broker, mut flushing: Vec<Arc<HostedPartition>>)
 /// Returns whether the log is kept.
 fn keep(broker: &Broker, image: &Image, partition: &Arc<HostedPartition>) -> bool {
     let directory = partition.directory();
-    // A log of an earlier deletion can still wait for its removal.
     if directory.storage.is_offline()
         || !directory.room().allows(Claim::Delay)
-        || broker.replicas.kept.has((partition.topic_id, partition.index))
+        || !broker.replicas.kept.make_room(&broker.node, (partition.topic_id, partition.index))
     {
         return false;
     }
@@ -91,14 +102,16 @@ fn keep(broker: &Broker, image: &Image, partition: &Arc<HostedPartition>) -> boo
     kept.inspect_err(|error| tracing::warn!("the deleted {name} is not kept: {error}")).is_ok()
 }
 
-/// Finds the kept logs of a directory, and keeps those whose topics were deleted while the broker was down. It runs
-/// before the logs are opened.
+/// Finds the kept logs of a directory, and keeps or removes those whose topics were deleted while the broker was down.
+/// It runs before the logs are opened.
 pub(super) fn on_start(
     broker: &Broker,
     image: &Image,
     one: &OpenedDirectory,
 ) -> Result<(), StorageError> {
-    let names = BTreeSet::from_iter(image.deletions().map(|(_, head)| head.name));
+    let purged = BTreeMap::from_iter(image.purged_topics().map(|(id, purged)| (id, purged.name)));
+    let names = image.deletions().map(|(_, head)| head.name).chain(purged.values().cloned());
+    let names = BTreeSet::from_iter(names);
     if names.is_empty() {
         return Ok(());
     }
@@ -114,6 +127,12 @@ pub(super) fn on_start(
             broker.node.disk.read(&directory.storage.partition_dir(name).join(PARTITION_METADATA));
         let id =
             file.ok().and_then(|bytes| read_partition_metadata(str::from_utf8(&bytes).ok()?).ok());
+        if id.is_some_and(|id| purged.contains_key(&id) && image.is_gone(id)) {
+            let unique = Uuid::from_bytes(kalda_env::random_uuid_bytes(&*broker.node.rng));
+            let path = directory.storage.rename_for_delete(name, unique)?;
+            directory.add_deleted(path, broker.node.clock.monotonic_ms());
+            continue;
+        }
         let is_served =
             |id: &TopicId| image.topics.by_id(*id).is_some_and(|topic| topic.name == name.topic);
         let Some(id) = id.filter(|id| image.deletion(*id).is_some() && !is_served(id)) else {

@@ -207,8 +207,12 @@ fn apply_to_logs(broker: &Arc<Broker>, image: &Image, changes: &Changes, kept: &
             delete_topic(broker, image, topic, kept);
         }
     }
-    let mut new_logs = NewLogs::default();
     let before = broker.node.image();
+    for topic in start::deleted::renamed(&before, image, changes) {
+        delete_topic(broker, image, &topic, kept);
+        broker.replicas.partitions.remove_topic(topic.id);
+    }
+    let mut new_logs = NewLogs::default();
     for (id, change) in &changes.topics {
         let TopicChange::Changed(indexes) = change else { continue };
         let Some(topic) = image.topics.by_id(*id) else { continue };
@@ -230,6 +234,7 @@ fn apply_to_logs(broker: &Arc<Broker>, image: &Image, changes: &Changes, kept: &
     broker.node.directories.iter().for_each(|it| it.journal.retain_unopened(is_replica));
     if changes.configs.contains(&ConfigResource::deleted_topics()) {
         broker.replicas.kept.on_notes(image, broker.node.id);
+        broker.replicas.housekeeper.wake();
     }
     apply_settings(broker, image, changes);
     losses::on_elections(&broker.replicas, image, changes);
@@ -539,7 +544,7 @@ pub(crate) fn host(
 
 /// Removes a topic's partitions from service.
 fn delete_topic(broker: &Arc<Broker>, image: &Image, topic: &TopicImage, kept: &KeptLogs) {
-    let is_kept = image.is_kept(topic.id);
+    let is_kept = !image.is_gone(topic.id);
     for partition in broker.replicas.partitions.of_topic(topic.id) {
         if !is_kept {
             broker.replicas.tier.iter().for_each(|tier| tier.on_topic_deleted(&partition));

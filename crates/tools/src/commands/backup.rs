@@ -12,10 +12,8 @@ use clap::Arg;
 use kalda_bucket::SystemBuckets;
 use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
-use kalda_inspect::polling::Polling;
 use kalda_moves::locations::{Granting, ensure_allowed};
-use kalda_moves::query::Facts;
-use kalda_moves::schedule::{self, Status, facts};
+use kalda_moves::schedule::{self, Awaited, Status, facts};
 use kalda_moves::{Keep, Repository, SaveOptions, Scope, Selection, Summary, duration_ms};
 use serde_json::{Value, json};
 
@@ -315,23 +313,9 @@ async fn schedule(admin: &Admin, parsed: &Parsed, interval: &str, format: Format
     });
     admin.alter_configs(&brokers, &changes.collect::<Vec<_>>()).await?;
     // A missing file or right shows at once. A large backup goes on after the tool has ended.
-    tokio::time::timeout(SCHEDULE_WAIT, first_result(admin, is_on)).await.unwrap_or(Ok(()))?;
+    let awaited = if is_on { Awaited::FirstResult } else { Awaited::Settings };
+    tokio::time::timeout(SCHEDULE_WAIT, schedule::wait(admin, awaited)).await.unwrap_or(Ok(()))?;
     status(admin, format).await
-}
-
-async fn first_result(admin: &Admin, is_on: bool) -> Outcome {
-    let has_one = |(_, it): &(i32, Facts)| {
-        it.schedule.error.is_some() || it.schedule.newest.is_some() && !it.schedule.is_running
-    };
-    let (polling, mut all) = (Polling::start(), facts(admin).await?);
-    // The broker that has passed the new settings on has applied them. The others may still report on the old ones.
-    let newest = all.iter().filter_map(|(_, it)| it.metadata_end).max();
-    let is_behind = |(_, it): &(i32, Facts)| it.metadata_end.is_some() && it.metadata_end < newest;
-    while all.iter().any(is_behind) || is_on && !all.iter().any(has_one) {
-        polling.pause().await;
-        all = facts(admin).await?;
-    }
-    Ok(())
 }
 
 async fn status(admin: &Admin, format: Format) -> Outcome {

@@ -5,7 +5,6 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use kalda_client::Admin;
-use kalda_inspect::polling::Polling;
 use kalda_inspect::schemas::copy::OtherRegistry;
 use kalda_moves::duration_ms;
 use kalda_moves::mirror::{self, Clusters, MirrorPlan, Scope, StartOptions, Status, SwitchOptions};
@@ -73,8 +72,6 @@ pub(super) fn command() -> Command {
     .verbs(verbs.map(|it| it.args(formats())))
 }
 
-/// How long the tool waits for the brokers to reach the source.
-const START_WAIT: Duration = Duration::from_secs(30);
 const CONNECT_WAIT: Duration = Duration::from_secs(2);
 const WAY_BACK: &str = "After the switch, another mirror can lead back only to Kalda. The way back to Apache Kafka is on this cluster's disks, node by node, or with translated offsets.";
 
@@ -162,14 +159,7 @@ async fn start(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
         return print(format, &text, &json!({"topics": topics}));
     }
     // A broker that lacks the file or cannot reach the source shows at once.
-    let polling = Polling::start();
-    loop {
-        let status = mirror::status(target).await?;
-        if status.has_begun || polling.waited() > START_WAIT {
-            return show(&status, format);
-        }
-        polling.pause().await;
-    }
+    show(&mirror::await_begin(target).await?, format)
 }
 
 fn show(status: &Status, format: Format) -> Outcome {
@@ -209,14 +199,6 @@ fn show(status: &Status, format: Format) -> Outcome {
 
 async fn accept(target: &Admin, format: Format) -> Outcome {
     let accepted = mirror::accept(target).await?;
-    // The brokers report a problem until their next round.
-    let polling = Polling::start();
-    let is_accepted = |it: &mirror::Problem| accepted.iter().any(|text| it.text.starts_with(text));
-    while mirror::status(target).await?.survey.problems.iter().any(is_accepted)
-        && polling.waited() < START_WAIT
-    {
-        polling.pause().await;
-    }
     let mut lines = Vec::from_iter(accepted.iter().map(|it| format!("Accepted: {it}.")));
     lines.extend(accepted.is_empty().then(|| "There is nothing to accept.".to_owned()));
     print(format, &lines.join("\n"), &json!({"accepted": accepted}))

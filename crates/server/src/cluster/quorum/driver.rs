@@ -539,8 +539,9 @@ impl QuorumLoop {
 
     pub(super) fn publish(&self, changes: Changes) {
         let image = self.loader.image().clone();
-        // The send fails only if the publisher has ended, because the node stops.
         let end = self.committed_end;
+        self.cluster.node.on_received(end);
+        // The send fails only if the publisher has ended, because the node stops.
         let _ended = self.publications.send(Publication::Image { image, changes, end });
     }
 

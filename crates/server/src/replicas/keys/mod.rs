@@ -131,6 +131,9 @@ impl Rounds {
         self.sweeping.sort_by_key(|hosted| (hosted.topic_id, hosted.index));
         let best = self.sweeping.iter().map(|hosted| sweep::step(replicas, hosted)).max();
         self.sweeping.retain(|hosted| hosted.awaits_sweep());
+        if best.is_some() {
+            replicas.node.announce();
+        }
         if best == Some(Step::Progress) {
             return Next::Now;
         }

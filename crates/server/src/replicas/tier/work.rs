@@ -199,7 +199,10 @@ impl Tier {
         let (tier, what) = (Arc::clone(self), what());
         let running = spawn_local(work(Arc::clone(self)));
         spawn_local(async move {
-            match running.await {
+            let outcome = running.await;
+            // A held call would start a failed job again at once.
+            let has_advanced = matches!(outcome, Ok(Ok(())));
+            match outcome {
                 Ok(Ok(()) | Err(TierError::Replica(_))) => tier.ledger.forget_error(job),
                 Ok(Err(error)) => {
                     // The store has its own warning, which is enough for all partitions.
@@ -214,6 +217,9 @@ impl Tier {
                 Err(_) => {}
             }
             tier.ledger.running.lock().remove(&job);
+            if has_advanced {
+                tier.node.announce();
+            }
         });
     }
 }

@@ -74,6 +74,7 @@ impl Erasures {
                 Err(error) => place.waits_for = error.to_string(),
             }
             self.places.lock().entry((name, id)).and_modify(|known| *known = place);
+            node.announce();
         }
     }
 }

@@ -9,6 +9,7 @@ use kalda_moves::locations::Use;
 use kalda_moves::query::{Query, Schedule};
 use kalda_moves::{Error, Repository};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::erasures::Erasures;
 use crate::node::{Node, locations};
@@ -22,6 +23,8 @@ pub(crate) struct Scheduled {
     /// The settings to which the state belongs.
     settings: Mutex<Option<BackupSettings>>,
     pub(crate) erasures: Erasures,
+    /// Ends the pause after a failed backup.
+    pub(crate) retry: Notify,
 }
 
 /// The settings `backup.*`.
@@ -54,6 +57,15 @@ impl Scheduled {
     pub(crate) fn state_of_settings(&self, node: &Node) -> Schedule {
         let is_current = *self.settings.lock() == BackupSettings::of(node);
         if is_current { self.state() } else { Schedule::default() }
+    }
+
+    /// The operator may have removed the cause of the last failure.
+    pub(crate) fn retry_if_failed(&self) {
+        let mut state = self.state.lock();
+        if state.error.take().is_some() {
+            state.is_running = true;
+            self.retry.notify_one();
+        }
     }
 
     /// Forgets the results of earlier settings.

@@ -35,6 +35,7 @@ pub(super) fn purge_command() -> Command {
         "Frees the space of a deleted topic at once. It cannot be brought back afterwards.",
         purge,
     )
+    .notes("It exits with 4 if a broker is down. That broker removes its logs when it starts.")
     .needs("Delete on the topic")
     .example("topic purge orders")
     .args([

@@ -1,8 +1,8 @@
 //! Waits until the mirrors of a topic have erased their copies.
 
 use kalda_client::Admin;
-use kalda_inspect::polling::Polling;
 use kalda_moves::erase::{self, Follower, Mirrors, Order};
+use kalda_moves::query::Watch;
 
 use super::erase::Limit;
 use super::erasure::Erasure;
@@ -25,17 +25,17 @@ pub(super) async fn follow(
     erasure: &Erasure,
     limit: Limit<'_>,
 ) -> Outcome<Followed> {
-    let (mut waiting, polling) = (limit.wait_for(erasure.orders[0].id), Polling::start());
+    let (mut waiting, watch) = (limit.wait_for(erasure.orders[0].id), Watch::start());
     loop {
-        let mirrors = erase::mirrors(admin, &erasure.topic).await?.unwrap_or_default();
-        let followed = Followed::of(mirrors, &erasure.orders);
+        let (broker, mirrors) = erase::mirrors(admin, &watch, &erasure.topic).await?.unzip();
+        let followed = Followed::of(mirrors.unwrap_or_default(), &erasure.orders);
         if followed.pending.is_empty() {
             return Ok(followed);
         }
         waiting.go_on(followed.pending.iter().map(|copier| {
             format!("{copier}: see `kalda mirror status` in its target. If that cluster is gone, run `kalda jobs --release {copier}`")
         }))?;
-        polling.pause().await;
+        watch.changed(admin, broker).await;
     }
 }
 
