@@ -204,7 +204,10 @@ impl<'a> Call<'a> {
         matches!(
             self,
             Self::Deleted
-                | Self::Backup(backup::Query::Schedule | backup::Query::Mirror)
+                | Self::Backup(
+                    backup::Query::Schedule | backup::Query::Mirror | backup::Query::Paused
+                )
+                | Self::Copies(copies::Query::Erasures(_))
                 | Self::Erase(
                     _,
                     erase::Query::List | erase::Query::Status { .. } | erase::Query::Mirrors

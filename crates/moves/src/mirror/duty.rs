@@ -7,7 +7,7 @@ use std::time::Duration;
 use kalda_client::OffsetSpec::Latest;
 use kalda_client::TopicPartition;
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::epochs::{self, Above};
 use super::erasures::Erasures;
@@ -55,6 +55,8 @@ pub(super) async fn run(
     copied: &Mutex<Copied>,
 ) -> Result<()> {
     let (mut source, target, mut memory) = (plan.connect(host)?, host.client()?, Memory::default());
+    // A held call would delay the next round on the same connection.
+    let mut watcher = plan.connect(host)?;
     loop {
         let (began, mut has_failed, mut is_refused) = (Instant::now(), false, false);
         let retries = host.retries();
@@ -84,14 +86,19 @@ pub(super) async fn run(
         host.announce();
         let pause = if is_refused { PAUSE_MAX } else { 2 * began.elapsed() };
         let is_asked = || host.retries() != retries;
-        let _due = timeout(pause.clamp(PAUSE_MIN, PAUSE_MAX), host.until(&is_asked)).await;
+        tokio::select! {
+            biased;
+            () = host.until(&is_asked) => {}
+            () = sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)) => {}
+            () = memory.erasures.until_new(&watcher), if !has_failed => {}
+        }
         if is_refused {
             // What another source lacks has not been deleted.
             (memory.groups, memory.erasures) = Default::default();
         }
         if has_failed {
             // The operator may have corrected the file, or recovered the source with lower leader epochs.
-            source = plan.connect(host)?;
+            (source, watcher) = (plan.connect(host)?, plan.connect(host)?);
         }
     }
 }

@@ -20,6 +20,7 @@ use super::{Clusters, Problem, holds, source};
 use crate::Result;
 use crate::erase::{self, Bound, ErasureReport, ErasureTarget, Order};
 use crate::error::{refuse, waiting_for};
+use crate::query::Watch;
 
 /// Longer than a fetch from before an erasure can be on its way. Later fetches lack the records.
 const FETCH_MAX: Duration = Duration::from_secs(45);
@@ -76,6 +77,20 @@ impl Erasures {
         }
         self.read = self.read.max(Some(ledger.last_sequence));
         Ok(())
+    }
+
+    /// Returns when the source has an entry that is not read yet. Never, if the source cannot tell.
+    pub(super) async fn until_new(&self, source: &Admin) {
+        let (watch, query) = (Watch::start(), Query::Erasures(self.read.unwrap_or(0)).text());
+        while self.are_known()
+            && let Ok(Some((broker, ledger))) = watch.call_any::<Ledger>(source, &query).await
+        {
+            if Some(ledger.last_sequence) > self.read {
+                return;
+            }
+            watch.changed(source, Some(broker)).await;
+        }
+        std::future::pending().await
     }
 
     /// Whether the source tells what it erases.
@@ -150,6 +165,10 @@ impl Followed {
             // Each time, because a user of the target can close the order.
             erase::place(target, topic, &report.order).await?;
             report.advance(target).await?;
+            // The erasure in the source waits. One that takes longer must not delay every round.
+            while !report.is_complete() && since.elapsed() < ROUND_MAX {
+                report.advance(target).await?;
+            }
             if !report.is_complete() {
                 return Ok(false);
             }

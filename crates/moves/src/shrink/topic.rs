@@ -18,7 +18,7 @@ use crate::error::{check, refuse, waiting_for};
 use crate::hold::Needs;
 use crate::import::{REQUEST_PARTITIONS, empty_batch};
 use crate::leaders::Leaders;
-use crate::query::{self, Consumers, Query};
+use crate::query::{self, Consumers, Query, Watch};
 use crate::retries::Retries;
 use crate::{Error, Result, coordinators, topic_settings};
 
@@ -240,8 +240,8 @@ impl Topic {
     }
 
     /// The staging topics of the pauses that a broker has seen.
-    pub(super) async fn pauses_at(&self, broker: BrokerId) -> Result<Vec<String>> {
-        let pauses = query::ask(self.admin(), broker, Query::Paused).await?;
+    pub(super) async fn pauses_at(&self, watch: &Watch, broker: BrokerId) -> Result<Vec<String>> {
+        let pauses = watch.call(self.admin(), broker, &Query::Paused.text()).await?;
         pauses.map_or_else(
             || refuse(format!("broker {broker} runs Apache Kafka or an earlier release")),
             Ok,
@@ -250,8 +250,14 @@ impl Topic {
 
     /// A coordinator that has not seen the pause would let consumers start at old offsets.
     async fn is_paused_everywhere(&self, staging: &str) -> Result<()> {
+        let watch = Watch::start();
         for node in self.admin().nodes().await? {
-            if !self.pauses_at(node.id).await?.iter().any(|it| it == staging) {
+            let mut pauses = self.pauses_at(&watch, node.id).await?;
+            if !pauses.iter().any(|it| it == staging) {
+                watch.changed(self.admin(), Some(node.id)).await;
+                pauses = self.pauses_at(&watch, node.id).await?;
+            }
+            if !pauses.iter().any(|it| it == staging) {
                 return Err(waiting_for(format!("broker {} to see the pause", node.id)));
             }
         }
