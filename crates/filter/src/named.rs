@@ -204,6 +204,13 @@ impl Sought {
         }
     }
 
+    /// A name that stands for different fields in different versions, if the key has fields.
+    #[must_use]
+    pub fn reused_name(&self) -> Option<&str> {
+        let name = self.types.iter().find_map(|key_type| key_type.defaults.reused_name());
+        name.filter(|_| self.named.is_structured())
+    }
+
     fn type_of(&self, name: &str) -> Option<usize> {
         let name = short(name);
         let is_it = |key_type: &KeyType| key_type.names.iter().any(|known| known == name);

@@ -187,7 +187,13 @@ impl<'a> Converter<'a> {
         if self.own == Own::Schema {
             self.keys.defaults = self.lookup.key_defaults().await?;
         }
-        Ok(())
+        match self.keys.defaults.reused_name() {
+            Some(name) if self.wish.settings.errors != Errors::Continue => pause(format!(
+                "{name} names different fields in the versions of {}-key, so one key could replace another. Set {ERRORS}=continue to compare the fields by their names",
+                self.wish.source
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Prepares the records that [`add`](Self::add) gets next.

@@ -264,6 +264,12 @@ impl Meaning {
         self.misfit.as_deref()
     }
 
+    /// A name that stands for different fields in different versions, so that another key may look like this one.
+    #[must_use]
+    pub fn reused_name(&self) -> Option<&str> {
+        self.key.reused_name()
+    }
+
     /// The keys that could not be compared with this one.
     #[must_use]
     pub fn uncompared(&self) -> Option<String> {

@@ -24,6 +24,8 @@ pub struct Defaults {
     fields: BTreeMap<String, Self>,
     /// The first name of each field that has got another one.
     first_names: BTreeMap<String, String>,
+    /// A name that stands for different fields in different versions.
+    reused_name: Option<String>,
     identity: Identity,
     /// The numbers of a Protobuf enum, whose names can change.
     symbols: BTreeMap<String, i32>,
@@ -71,6 +73,7 @@ impl Defaults {
         own: None,
         fields: BTreeMap::new(),
         first_names: BTreeMap::new(),
+        reused_name: None,
         identity: Identity::Name,
         symbols: BTreeMap::new(),
         items: None,
@@ -130,6 +133,13 @@ impl Defaults {
         }
     }
 
+    /// A name, at any level, that a renamed field has left to another field. JSON cannot tell these two apart.
+    #[must_use]
+    pub fn reused_name(&self) -> Option<&str> {
+        let mut inner = self.fields.values().chain(self.items.as_deref());
+        self.reused_name.as_deref().or_else(|| inner.find_map(Self::reused_name))
+    }
+
     fn first_name<'a>(&'a self, name: &'a str) -> &'a str {
         self.first_names.get(name).map_or(name, String::as_str)
     }
@@ -137,7 +147,7 @@ impl Defaults {
     fn merge_version(&mut self, mut version: Self) {
         version.symbols.append(&mut self.symbols);
         self.symbols = version.symbols;
-        // Once Protobuf leaves a zero out, nobody can tell it from a missing field.
+        // A Protobuf producer omits the zero of a field without presence, so zero and missing are one value from then on.
         if matches!(version.identity, Identity::Number(_)) {
             self.own = self.own.take().or(version.own);
         }
@@ -149,6 +159,7 @@ impl Defaults {
             Identity::Name | Identity::Aliases(_) => None,
         });
         let numbered = BTreeMap::from_iter(numbered);
+        let mut merged = BTreeSet::new();
         for (name, field) in version.fields {
             let earlier = match &field.identity {
                 Identity::Name => Vec::new(),
@@ -157,6 +168,15 @@ impl Defaults {
                     Vec::from_iter(numbered.get(number).map(String::as_str))
                 }
             };
+            let own = self.first_name(&name);
+            let is_new = self.fields.get(own).is_none_or(|known| known.identity != field.identity);
+            let is_taken = |first: &&&str| {
+                is_new
+                    && **first != own
+                    && self.fields.contains_key(**first)
+                    && present.contains(**first)
+            };
+            let taken = earlier.iter().find(is_taken).map(|first| (*first).to_owned());
             let is_free =
                 |first: &&str| self.fields.contains_key(*first) && !present.contains(*first);
             if let Some(first) = earlier.into_iter().find(is_free)
@@ -164,7 +184,10 @@ impl Defaults {
             {
                 self.first_names.insert(name.clone(), first.to_owned());
             }
-            match self.fields.entry(self.first_name(&name).to_owned()) {
+            let first = self.first_name(&name).to_owned();
+            let repeated = merged.replace(first.clone());
+            self.reused_name = self.reused_name.take().or(taken).or(repeated);
+            match self.fields.entry(first) {
                 Entry::Occupied(known) => known.into_mut().merge_version(field),
                 Entry::Vacant(free) => _ = free.insert(field),
             }
@@ -380,6 +403,30 @@ mod tests {
         ];
         for json in [r#"{"a":0,"e":"X","l":["Y"]}"#, r#"{"e":"UNSET","l":["Z"]}"#, r#"{"l":[1]}"#] {
             assert_eq!(standard(Format::Protobuf, &versions, json), r#"{"l":[1]}"#);
+        }
+    }
+
+    #[test]
+    fn a_name_that_goes_to_another_field_is_noticed() {
+        let reused = |versions: &[&str]| {
+            let mut defaults = Defaults::default();
+            for fields in versions {
+                let text =
+                    format!("syntax = 'proto3'; message K {{ N n = 1; }} message N {{ {fields} }}");
+                defaults.add(&Schema::parse(Format::Protobuf, &text, &[]).unwrap(), &[0]);
+            }
+            defaults.reused_name().map(str::to_owned)
+        };
+        let (first, renamed, both) =
+            ("int32 id = 1;", "int32 old = 1;", "int32 old = 1; int32 id = 2;");
+        let swapped = "int32 id = 1; int32 old = 2;";
+        for versions in [&[first, both][..], &[first, renamed, both], &[both, swapped]] {
+            assert!(reused(versions).is_some(), "{versions:?}");
+        }
+        for versions in
+            [&[first, renamed, first][..], &[first, swapped, swapped], &[first, "int32 id = 2;"]]
+        {
+            assert_eq!(reused(versions), None, "{versions:?}");
         }
     }
 

@@ -408,6 +408,18 @@ async fn a_missing_field_of_a_key_has_its_first_default() {
 }
 
 #[tokio::test]
+async fn a_name_that_goes_to_another_field_of_the_key_pauses_the_table() {
+    let mut scene = with_any_values().await;
+    scene.wish.settings.errors = Errors::Keep;
+    for fields in ["int32 id = 1;", "int32 old = 1; int32 id = 2;"] {
+        let schema = format!("syntax = 'proto3'; message K {{ {fields} }}");
+        let key = scene.encode("t-key", Protobuf, &schema, &json!({"id": 7})).await;
+        scene.send(Record::to("t").partition(0).key(key)).await;
+    }
+    assert!(scene.pause().await.starts_with("id names different fields"));
+}
+
+#[tokio::test]
 async fn the_order_of_a_map_in_a_key_does_not_count() {
     let scene = with_any_values().await;
     let schema = record("Key", json!({"tags": {"type": "map", "values": "int"}})).to_string();

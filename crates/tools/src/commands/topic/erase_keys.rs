@@ -36,6 +36,11 @@ pub(super) async fn of(
     let (mut meaning, mut doubts) = (meaning(schemas, topic, key).await?, Vec::new());
     // Without records to say which of the usual spellings the topic has, the erasure takes all.
     let mut unseen = Vec::new();
+    if let Some(name) = meaning.reused_name() {
+        return Err(crate::failure::Failure::Message(format!(
+            "Nothing was erased: {name} names different fields in the versions of {topic}-key, so another key can look like this one. Erase each record with --partition and --offset."
+        )));
+    }
     if meaning.has_spellings() && may_read(client, topic).await? {
         let selection =
             Selection { partition, schemas: Arc::clone(schemas), ..Selection::of(topic) };
