@@ -34,6 +34,8 @@ pub(crate) struct Lookup<'a> {
     keys: BTreeMap<SchemaId, Option<KeySchema>>,
     /// `None` until the registry has said so.
     has_key_subject: Option<bool>,
+    /// The versions by which this turn compares keys, if it does, and their defaults.
+    compared_by: Option<(Vec<SchemaId>, Defaults)>,
     /// The schemas that records have brought along, by their text.
     brought: BTreeMap<String, Arc<Brought>>,
     brought_count: u128,
@@ -103,6 +105,7 @@ impl<'a> Lookup<'a> {
             values,
             keys,
             has_key_subject,
+            compared_by: None,
             brought,
             brought_count,
         }
@@ -165,6 +168,9 @@ impl<'a> Lookup<'a> {
                 self.keys.clear();
             }
             let schema = Box::pin(self.key_schema(framed.id)).await?;
+            if schema.is_some() {
+                Box::pin(self.check_key_defaults(framed.id)).await?;
+            }
             self.keys.insert(framed.id, schema);
         }
         let schema = self.keys[&framed.id].as_ref();
@@ -173,19 +179,37 @@ impl<'a> Lookup<'a> {
     }
 
     /// What the missing fields of the keys stand for.
-    pub(crate) async fn key_defaults(&self) -> Result<Defaults> {
+    pub(crate) async fn key_defaults(&mut self) -> Result<Defaults> {
+        let loaded = self.load_key_defaults().await?;
+        Ok(self.compared_by.insert(loaded).1.clone())
+    }
+
+    /// A turn can read a record whose version was registered after the turn began. That record waits for the next turn.
+    async fn check_key_defaults(&self, id: SchemaId) -> Result<()> {
+        let Some((ids, defaults)) = &self.compared_by else { return Ok(()) };
+        if ids.contains(&id) || self.load_key_defaults().await?.1 == *defaults {
+            return Ok(());
+        }
+        Err(Error::Unavailable(format!("{}-key has just got a new version", self.topic)))
+    }
+
+    async fn load_key_defaults(&self) -> Result<(Vec<SchemaId>, Defaults)> {
         let mut all = Defaults::default();
         // Plain keys need no registry, and no right to their subject. The first other key asks again.
         match self.registry.call(&format!("{}/latest", self.versions(Side::Key)), None).await {
-            Err(error) if error.is_off() || matches!(error.status(), 403 | 404) => return Ok(all),
+            Err(error) if error.is_off() || matches!(error.status(), 403 | 404) => {
+                return Ok((Vec::new(), all));
+            }
             latest => drop(latest.map_err(|error| unavailable(&error))?),
         }
         let ids = ids_of(self.registry, self.topic, Side::Key).await;
-        for id in ids.map_err(|error| unavailable(&error))? {
-            let version = self.key_schema(SchemaId::Number(id)).await?;
+        let ids = ids.map_err(|error| unavailable(&error))?.into_iter();
+        let ids = Vec::from_iter(ids.map(SchemaId::Number));
+        for id in &ids {
+            let version = self.key_schema(*id).await?;
             version.inspect(|version| version.add_defaults(&mut all));
         }
-        Ok(all)
+        Ok((ids, all))
     }
 
     async fn key_schema(&self, id: SchemaId) -> Result<Option<KeySchema>> {
