@@ -62,12 +62,9 @@ fn deny(broker: &Broker, operation: &str, topic: &str) {
 /// Waits until a mirror follows the erasures in `t`.
 async fn await_mirror(source: &Broker) {
     let admin = source.client().build().unwrap().admin();
-    let watch = kalda_moves::query::Watch::start();
-    while let (broker, mirrors) =
-        kalda_moves::erase::mirrors(&admin, &watch, "t").await.unwrap().unwrap()
-        && mirrors.followers.is_empty()
-    {
-        watch.changed(&admin, Some(broker)).await;
+    let mut wait = kalda_inspect::wait::Wait::start();
+    while kalda_moves::erase::mirrors(&admin, "t").await.unwrap().unwrap().followers.is_empty() {
+        wait.until_event(&admin).await;
     }
 }
 
@@ -110,6 +107,20 @@ async fn a_key_is_erased_under_every_schema_id() {
     );
     assert_eq!(values(&broker, "t"), "678");
     assert!(!run(&broker, "jobs", "").unwrap().contains("erasure"));
+}
+
+#[tokio::test]
+async fn no_key_is_erased_if_a_name_stands_for_two_fields() {
+    let (broker, url, _) = with_registry().await;
+    let id = json!({"name": "id", "type": "int", "default": 0});
+    let renamed = json!({"name": "old", "type": "int", "default": 0, "aliases": ["id"]});
+    run(&broker, "schema compatibility t-key NONE", "").unwrap();
+    for fields in [json!([id]), json!([renamed]), json!([renamed, id])] {
+        register(&url, "t-key", json!({"type": "record", "name": "K", "fields": fields})).await;
+    }
+    write(&broker, "t", &[&[0, 0, 0, 0, 1, 14], &[0, 0, 0, 0, 3, 0, 14]]).await;
+    assert_has(&erase(&broker, r#"t --key {"id":7}"#, 1), &["id names different fields"]);
+    assert_eq!(values(&broker, "t"), "01");
 }
 
 #[tokio::test]

@@ -16,6 +16,7 @@ mod console;
 mod copies;
 mod dry_runs;
 mod erasures;
+mod events;
 mod faults;
 mod files;
 mod full_disk;

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use kalda_extensions::calls::checksum;
-use kalda_extensions::state::deleted::QUERY;
 use serde_json::Value;
 
 use crate::nouns::{OPEN_AUTHORIZER, Shell};
@@ -292,26 +290,6 @@ async fn the_same_schedule_repeats_a_backup_that_has_failed() {
     shell.refuses(&schedule, "The last attempt failed");
     std::fs::create_dir(&store).unwrap();
     shell.ok(&schedule);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_broker_holds_a_call_until_its_result_changes() {
-    let shell = Shell::start(&[]).await;
-    let [watcher, admin] = [(); 2].map(|()| shell.broker.client().build().unwrap().admin());
-    let broker = admin.nodes().await.unwrap()[0].id;
-    // On a busy machine, the broker can stop waiting before the deletion.
-    for _ in 0..20 {
-        shell.ok("topic create t");
-        let known = checksum(&watcher.query_kalda(broker, QUERY).await.unwrap());
-        let held = watcher.watch_kalda(broker, QUERY, known);
-        let (result, deleted) = tokio::join!(biased; held, admin.delete_topic("t"));
-        deleted.unwrap();
-        if result.unwrap().contains(r#""name":"t""#) {
-            return;
-        }
-        shell.ok("topic purge t");
-    }
-    panic!("the broker has always responded before the deletion");
 }
 
 #[tokio::test(flavor = "multi_thread")]

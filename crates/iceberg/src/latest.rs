@@ -1,7 +1,7 @@
 //! Keeps one row for each key. A commit deletes the rows that its records replace, and finds them in the [`Index`].
 
 use std::borrow::Cow;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 
 use kalda_inspect::named::standard_name;
@@ -22,6 +22,8 @@ use crate::warehouse::Table;
 const KEYS_BYTES_MAX: usize = 64 << 20;
 /// What a key takes beside its bytes.
 const ENTRY_BYTES: usize = 128;
+/// So many keys with several rows are compared in memory together.
+const TWINS_AT_ONCE: usize = 100_000;
 
 /// The newest record of each key that a turn has read.
 ///
@@ -174,6 +176,12 @@ impl Table<'_> {
             is_spent
         };
         let (mut rows, mut change) = (keys.replaced(self, index)?, Change::default());
+        if index.may_have_twins {
+            let older = self.older_twins(index, &defaults).await?;
+            // If there are any, the next turn looks again, because this commit may fail.
+            index.may_have_twins = !older.is_empty();
+            older.into_iter().for_each(|(path, row)| rows.entry(path).or_default().push(row));
+        }
         for (path, listed) in &mut index.files {
             if listed.tombstones.iter().any(|partition| unread.knows_all_but(*partition)) {
                 let (old, mut left) = (self.load_rows(listed.file.clone()).await?, BTreeSet::new());
@@ -203,5 +211,39 @@ impl Table<'_> {
             }
         }
         Ok(change)
+    }
+
+    /// The rows whose key has a newer row. A new default in the keys' schema can make two keys equal that were not.
+    async fn older_twins(
+        &self,
+        index: &Index,
+        defaults: &Defaults,
+    ) -> Result<Vec<(String, usize)>> {
+        let mut older = Vec::new();
+        for groups in index.twins(&self.deletes).await?.chunks(TWINS_AT_ONCE) {
+            let mut by_file = BTreeMap::<&str, BTreeSet<usize>>::new();
+            for &(path, number) in groups.iter().flatten() {
+                by_file.entry(path).or_default().insert(number);
+            }
+            let (mut keys, mut all) =
+                (Keys { defaults: defaults.clone(), ..Keys::default() }, Vec::new());
+            for (path, numbers) in by_file {
+                self.load_rows(index.files[path].file.clone()).await?.search(
+                    self,
+                    |number, row| {
+                        if let Some((key, place)) = row.key.zip(row.place)
+                            && numbers.contains(&number)
+                        {
+                            keys.add(row);
+                            all.push((keys.by_name[key], place, path, number));
+                        }
+                        false
+                    },
+                )?;
+            }
+            all.retain(|(at, place, ..)| keys.newest[*at].place != *place);
+            older.extend(all.into_iter().map(|(.., path, number)| (path.to_owned(), number)));
+        }
+        Ok(older)
     }
 }

@@ -368,3 +368,35 @@ fn type_name(schema: &Schema) -> Option<String> {
 fn unavailable(error: &SchemaError) -> Error {
     Error::Unavailable(format!("the registry: {error}"))
 }
+
+#[cfg(test)]
+mod tests {
+    use kalda_client::TopicPartition;
+    use kalda_inspect::schemas::Wanted;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_key_whose_version_brings_a_default_during_a_turn_waits_for_the_next() {
+        let broker = kalda_testing::Broker::start().await;
+        let registry = || Schemas::of_cluster(broker.client().build().unwrap());
+        let record = async |more: &str| {
+            let schema = format!(
+                r#"{{"type":"record","name":"K","fields":[{{"name":"id","type":"int"}}{more}]}}"#
+            );
+            let writer = registry().writer("t-key", Wanted::Text(Format::Avro, &schema)).await;
+            let key = writer.unwrap().encode(r#"{"id":1}"#, Style::Readable).unwrap();
+            ConsumedRecord::new(TopicPartition::new("t", 0), 0).with_key(key)
+        };
+        let (old, schemas) = (record("").await, registry());
+        let mut turn = Lookup::new(&schemas, "t");
+        turn.key_defaults().await.unwrap();
+        let new = record(r#",{"name":"n","type":"int","default":7}"#).await;
+        assert_eq!(turn.key(&old).await.unwrap().unwrap(), r#"{"id":1}"#);
+        assert!(matches!(turn.key(&new).await, Err(Error::Unavailable(_))));
+
+        let mut next = Lookup::new(&schemas, "t");
+        next.key_defaults().await.unwrap();
+        assert_eq!(next.key(&new).await.unwrap().unwrap(), r#"{"id":1,"n":7}"#);
+    }
+}

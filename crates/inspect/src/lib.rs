@@ -23,6 +23,7 @@ pub mod search;
 pub mod transactions;
 pub mod usage;
 pub mod users;
+pub mod wait;
 pub mod webhook;
 
 pub use kalda_filter::{java, named};

@@ -1,10 +1,10 @@
-//! Waits for a change in the cluster that Kafka's protocol does not announce, such as the end of a reassignment.
+//! Waits for a change that nothing announces, as in a cluster of Apache Kafka. Most commands use a [`Wait`](crate::wait::Wait).
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-const PAUSE_MIN: Duration = Duration::from_millis(5);
+pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 /// A pause is this part of the wait so far.
 const PARTS: u32 = 8;
@@ -35,7 +35,12 @@ impl Polling {
     /// The end of a [`pause`](Self::pause) that begins now.
     #[must_use]
     pub fn next(self) -> Instant {
-        Instant::now() + (self.waited() / PARTS).clamp(PAUSE_MIN, PAUSE_MAX)
+        Instant::now() + self.part().max(PAUSE_MIN)
+    }
+
+    /// The delay that is small beside the wait so far.
+    pub(crate) fn part(self) -> Duration {
+        (self.waited() / PARTS).min(PAUSE_MAX)
     }
 }
 

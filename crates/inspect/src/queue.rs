@@ -12,17 +12,17 @@ use kalda_extensions::calls::queue::{Query, Reply};
 use kalda_extensions::state::queue::Fate;
 pub use kalda_extensions::state::queue::{Mark, Marks};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::RecordFilter;
 use crate::reader::{self, End, Gap, ReadError, Reader, Selection, Start};
 use crate::schemas::{Encoded, Schemas};
+use crate::wait::Wait;
 
 /// So many ranges fit into a call.
 const RANGES_MAX: usize = 1_000;
 /// Reading so many other records costs about as much as opening another reader.
 const SKIPPED_MAX: i64 = 2_000;
-const LEADER_PAUSE: Duration = Duration::from_millis(100);
 /// So many partitions are asked at a time.
 const AT_ONCE: usize = 32;
 
@@ -207,10 +207,11 @@ pub async fn ask(
         let reply = reply.ok_or(Error::Api { code: ErrorCode::UnsupportedVersion, message })?;
         reply.map_err(|code| Error::from_code(code, None).unwrap_or(Error::Closed))
     };
+    let mut wait = Wait::start();
     loop {
         match once().await {
             Err(error) if error.is_retriable() && Instant::now() < deadline => {
-                sleep(LEADER_PAUSE).await
+                wait.until_event(admin).await
             }
             outcome => return outcome,
         }

@@ -7,7 +7,7 @@ use kalda_client::admin::{
 };
 use kalda_client::{Admin, BrokerId, ErrorCode, TopicPartition};
 use kalda_extensions::conflicts::Feature;
-use kalda_inspect::polling::Polling;
+use kalda_inspect::wait::Wait;
 use kalda_protocol::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest,
 };
@@ -34,7 +34,7 @@ enum Census {
 /// # Errors
 /// The cluster refuses or does not respond.
 pub async fn topics_to_convert(admin: &Admin, notes: Notes<'_>) -> Result<BTreeSet<String>> {
-    let (mut said, polling) = (String::new(), Polling::start());
+    let (mut said, mut wait) = (String::new(), Wait::start());
     let replicas = loop {
         let awaited = match report_all(admin).await {
             Ok(Census::Complete(replicas)) => break replicas,
@@ -44,7 +44,8 @@ pub async fn topics_to_convert(admin: &Admin, notes: Notes<'_>) -> Result<BTreeS
             Err(error) if error.is_retriable() => format!("a broker: {error}"),
             Err(error) => return Err(error),
         };
-        wait(awaited, &mut said, notes, polling).await;
+        say(awaited, &mut said, notes);
+        wait.until_event(admin).await;
     };
     let unconverted = replicas.iter().filter(|(_, it)| it.kalda_diskless_size >= 0);
     let reported = unconverted.map(|((_, partition), _)| partition.topic.to_string());
@@ -82,7 +83,7 @@ pub async fn convert(admin: &Admin, topics: &BTreeSet<String>, notes: Notes<'_>)
     }
     check_room(admin, topics).await?;
     set(Some("false")).await?;
-    let (mut said, polling) = (String::new(), Polling::start());
+    let (mut said, mut wait) = (String::new(), Wait::start());
     loop {
         let awaited = match awaited(admin, &with_records).await {
             Ok(None) => return set(None).await,
@@ -91,16 +92,16 @@ pub async fn convert(admin: &Admin, topics: &BTreeSet<String>, notes: Notes<'_>)
             Err(error) if error.is_retriable() => format!("a broker: {error}"),
             Err(error) => return Err(error),
         };
-        wait(awaited, &mut said, notes, polling).await;
+        say(awaited, &mut said, notes);
+        wait.until_event(admin).await;
     }
 }
 
-async fn wait(awaited: String, said: &mut String, notes: Notes<'_>, polling: Polling) {
+fn say(awaited: String, said: &mut String, notes: Notes<'_>) {
     if awaited != *said {
         notes(format!("Waiting for {awaited}"));
         *said = awaited;
     }
-    polling.pause().await;
 }
 
 async fn report_all(admin: &Admin) -> Result<Census> {

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kalda_client::admin::GroupListing;
-use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec, TopicPartition};
+use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::state::deleted::{Head, KeptLog, Partition, QUERY, Report};
-use kalda_inspect::polling::Polling;
+use kalda_inspect::wait::Wait;
 use kalda_model::TopicId;
 use kalda_protocol::messages::delete_topics::{
     DeleteTopicsRequest, DeletedTopicStep, KeptPartition,
@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use crate::Result;
 use crate::error::{check, refuse};
 use crate::leaders::any_broker;
-use crate::query::Watch;
+use crate::query;
 use crate::retries::Retries;
 
 /// How long a broker has for its report.
@@ -144,9 +144,9 @@ impl Deleted {
         });
         let id = self.id.to_string();
         // A leader serves its logs when its report lacks the topic. The offsets decide, whatever the reports say.
-        let _failed =
-            reports_without(admin, 6 * PATIENCE, |report| report.topics.contains_key(&id)).await;
-        let (mut ends, polling) = (BTreeMap::from_iter(ends), Polling::start());
+        let has_it = |report: &Report| report.topics.contains_key(&id);
+        let _failed = reports_when(admin, 6 * PATIENCE, |all| !all.values().any(has_it)).await;
+        let (mut ends, mut wait) = (BTreeMap::from_iter(ends), Wait::for_records([name]));
         loop {
             let asked = ends.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
             let served =
@@ -154,10 +154,10 @@ impl Deleted {
             ends.retain(
                 |at, end| !matches!(served.get(at), Some(Ok(latest)) if latest.offset.is_some_and(|offset| offset.0 >= *end)),
             );
-            if ends.is_empty() || polling.waited() >= 6 * PATIENCE {
+            if ends.is_empty() || wait.waited() >= 6 * PATIENCE {
                 return ends.into_keys().collect();
             }
-            polling.pause().await;
+            wait.until_event(admin).await;
         }
     }
 
@@ -226,7 +226,8 @@ impl Deleted {
         let id = self.id.to_string();
         let has_it =
             |report: &Report| report.topics.contains_key(&id) || report.logs.contains_key(&id);
-        let reports = reports_without(admin, Duration::from_secs(60), has_it).await?;
+        let reports =
+            reports_when(admin, Duration::from_secs(60), |all| !all.values().any(has_it)).await?;
         let is_left = |broker: &i32| reports.get(broker).is_none_or(has_it);
         Ok(self.brokers.iter().copied().filter(is_left).collect())
     }
@@ -237,14 +238,8 @@ impl Deleted {
 /// # Errors
 /// The cluster fails.
 pub async fn list(admin: &Admin) -> Result<Vec<Deleted>> {
-    let watch = Watch::start();
-    let mut reports = reports(admin, &watch).await?;
     // A broker that has not seen a deletion yet would seem to lack the logs.
-    while !agree(&reports) && watch.waited() < PATIENCE {
-        let last = reports.iter().min_by_key(|(_, report)| report.metadata_end);
-        watch.changed(admin, last.map(|(id, _)| BrokerId(*id))).await;
-        reports = self::reports(admin, &watch).await?;
-    }
+    let reports = reports_when(admin, PATIENCE, agree).await?;
     let topics = BTreeMap::from_iter(reports.values().flat_map(|report| &report.topics));
     let deleted = topics.into_iter().filter_map(|(id, (head, partitions))| {
         let remains = (0..).zip(partitions).map(|(index, partition)| {
@@ -300,30 +295,29 @@ fn agree(reports: &BTreeMap<i32, Report>) -> bool {
     reports.values().zip(reports.values().skip(1)).all(|(one, next)| one.topics == next.topics)
 }
 
-/// The reports when no broker that responds `is_behind`, or after `wait_max`.
-async fn reports_without(
+/// The reports when they `are_final`, or after `wait_max`.
+async fn reports_when(
     admin: &Admin,
     wait_max: Duration,
-    is_behind: impl Fn(&Report) -> bool,
+    are_final: impl Fn(&BTreeMap<i32, Report>) -> bool,
 ) -> Result<BTreeMap<i32, Report>> {
-    let watch = Watch::start();
+    let mut wait = Wait::start();
     loop {
-        let reports = reports(admin, &watch).await?;
-        match reports.iter().find(|(_, report)| is_behind(report)) {
-            Some((id, _)) if watch.waited() < wait_max => {
-                watch.changed(admin, Some(BrokerId(*id))).await
-            }
-            _ => return Ok(reports),
+        let reports = reports(admin).await?;
+        if are_final(&reports) || wait.waited() >= wait_max {
+            return Ok(reports);
         }
+        wait.until_event(admin).await;
     }
 }
 
 /// The reports of the brokers that respond.
-async fn reports(admin: &Admin, watch: &Watch) -> Result<BTreeMap<i32, Report>> {
+async fn reports(admin: &Admin) -> Result<BTreeMap<i32, Report>> {
     let mut asked = JoinSet::new();
     for node in admin.nodes().await? {
-        let (admin, watch) = (admin.with_timeout(PATIENCE), watch.clone());
-        asked.spawn(async move { (node.id.0, watch.call::<Report>(&admin, node.id, QUERY).await) });
+        let admin = admin.with_timeout(PATIENCE);
+        asked
+            .spawn(async move { (node.id.0, query::call::<Report>(&admin, node.id, QUERY).await) });
     }
     let (responded, silent): (Vec<_>, Vec<_>) =
         asked.join_all().await.into_iter().partition(|(_, report)| report.is_ok());

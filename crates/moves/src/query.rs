@@ -2,22 +2,18 @@
 //! return nothing.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId, Node};
 pub use kalda_extensions::calls::backup::Query;
-use kalda_extensions::calls::checksum;
-use kalda_inspect::polling::Polling;
-use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::time::{sleep, sleep_until};
+use tokio::time::sleep;
 
 use crate::{Error, Result, Summary};
 
-/// A broker that takes longer for a held call is slow or gone. The next ordinary call deals with that.
-const HELD_MAX: Duration = Duration::from_secs(2);
+/// A broker that takes longer to end a pause is slow or gone.
+const TELL_MAX: Duration = Duration::from_secs(2);
 /// How often the cluster is asked whether a broker that does not respond still runs.
 const SILENCE: Duration = Duration::from_secs(1);
 
@@ -125,14 +121,7 @@ pub(crate) async fn call<T: DeserializeOwned>(
     broker: BrokerId,
     text: &str,
 ) -> Result<Option<T>> {
-    decode(broker, admin.query_kalda(broker, text).await)
-}
-
-fn decode<T: DeserializeOwned>(
-    broker: BrokerId,
-    response: std::result::Result<String, kalda_client::Error>,
-) -> Result<Option<T>> {
-    let result = match response {
+    let result = match admin.query_kalda(broker, text).await {
         Err(kalda_client::Error::UnsupportedApi { .. }) => return Ok(None),
         result => result.map_err(Error::about(format!("broker {broker}")))?,
     };
@@ -169,7 +158,7 @@ pub(crate) async fn while_running<T>(
 /// Lets each broker end a pause. One that refuses or does not respond keeps its pause.
 pub(crate) async fn tell_all(admin: &Admin, query: Query) -> Result<()> {
     for node in admin.nodes().await? {
-        let _unheard = ask::<bool>(&admin.with_timeout(HELD_MAX), node.id, query).await;
+        let _unheard = ask::<bool>(&admin.with_timeout(TELL_MAX), node.id, query).await;
     }
     Ok(())
 }
@@ -181,72 +170,13 @@ pub(crate) async fn ask_any<T: DeserializeOwned>(admin: &Admin, query: Query) ->
 
 /// The same with the text of any call.
 pub(crate) async fn call_any<T: DeserializeOwned>(admin: &Admin, text: &str) -> Result<Option<T>> {
-    Ok(Watch::start().call_any(admin, text).await?.map(|(_, result)| result))
-}
-
-/// Waits for the results of calls to change. The broker holds the call until then, so no timer delays the command.
-#[derive(Clone, Debug)]
-pub struct Watch {
-    polling: Polling,
-    /// The last call to each broker, with the checksum of its result.
-    seen: Arc<Mutex<BTreeMap<BrokerId, (String, i32)>>>,
-}
-
-impl Watch {
-    /// Begins a wait.
-    #[must_use]
-    pub fn start() -> Self {
-        Self { polling: Polling::start(), seen: Arc::default() }
-    }
-
-    /// The time since the start.
-    #[must_use]
-    pub fn waited(&self) -> Duration {
-        self.polling.waited()
-    }
-
-    /// Returns soon after the last call to this broker would have another result. It can also return earlier.
-    pub async fn changed(&self, admin: &Admin, broker: Option<BrokerId>) {
-        // For an earlier release, which responds at once, and for a broker that is down.
-        let due = self.polling.next();
-        let seen = broker.and_then(|broker| Some((broker, self.seen.lock().remove(&broker)?)));
-        if let Some((broker, (text, known))) = seen
-            && let Ok(result) = admin.with_timeout(HELD_MAX).watch_kalda(broker, &text, known).await
-            && checksum(&result) != known
-        {
-            return;
+    let mut unknown = Ok(None);
+    for node in admin.nodes().await? {
+        match call(admin, node.id, text).await {
+            Ok(None) => {}
+            Err(error) if error.is_retriable() => unknown = Err(error),
+            known => return known,
         }
-        sleep_until(due).await;
     }
-
-    /// As [`call`].
-    pub(crate) async fn call<T: DeserializeOwned>(
-        &self,
-        admin: &Admin,
-        broker: BrokerId,
-        text: &str,
-    ) -> Result<Option<T>> {
-        let response = admin.query_kalda(broker, text).await;
-        if let Ok(result) = &response {
-            self.seen.lock().insert(broker, (text.to_owned(), checksum(result)));
-        }
-        decode(broker, response)
-    }
-
-    /// As [`call_any`], with the broker that has responded.
-    pub(crate) async fn call_any<T: DeserializeOwned>(
-        &self,
-        admin: &Admin,
-        text: &str,
-    ) -> Result<Option<(BrokerId, T)>> {
-        let mut unknown = Ok(());
-        for node in admin.nodes().await? {
-            match self.call(admin, node.id, text).await {
-                Ok(None) => {}
-                Err(error) if error.is_retriable() => unknown = Err(error),
-                known => return Ok(known?.map(|result| (node.id, result))),
-            }
-        }
-        unknown.map(|()| None)
-    }
+    unknown
 }

@@ -2,8 +2,9 @@
 
 use kalda_client::Admin;
 use kalda_client::admin::{ConfigResource, ResourceType};
+use kalda_inspect::wait::Wait;
 
-use crate::query::{self, Facts, Query, Schedule, Watch};
+use crate::query::{self, Facts, Query, Schedule};
 use crate::{Result, Summary};
 
 /// The schedule and its last result.
@@ -43,12 +44,11 @@ pub enum Awaited {
 pub async fn wait(admin: &Admin, awaited: Awaited) -> Result<()> {
     // If the settings are the same as before, the brokers would still report their last failure.
     query::tell_all(admin, Query::RetryBackup).await?;
-    let (watch, mut newest) = (Watch::start(), None);
+    let (mut wait, mut newest) = (Wait::start(), None);
     loop {
         let mut all = Vec::new();
         for node in admin.nodes().await? {
-            let state =
-                watch.call::<(Schedule, i64)>(admin, node.id, &Query::Schedule.text()).await?;
+            let state = query::ask::<(Schedule, i64)>(admin, node.id, Query::Schedule).await?;
             // A broker of an earlier release says nothing about its metadata.
             let state = match state {
                 Some((schedule, end)) => Some((schedule, Some(end))),
@@ -56,19 +56,18 @@ pub async fn wait(admin: &Admin, awaited: Awaited) -> Result<()> {
                     .await?
                     .map(|facts: Facts| (facts.schedule, None)),
             };
-            all.extend(state.map(|(schedule, end)| (node.id, schedule, end)));
+            all.extend(state);
         }
         // The broker that has passed the settings on has applied them.
-        let newest = *newest.get_or_insert(all.iter().filter_map(|(.., end)| *end).max());
-        let behind = all.iter().find(|(.., end)| end.is_some() && *end < newest);
-        let has_result = all.iter().any(|(_, schedule, _)| {
+        let newest = *newest.get_or_insert(all.iter().filter_map(|(_, end)| *end).max());
+        let is_behind = all.iter().any(|(_, end)| end.is_some() && *end < newest);
+        let has_result = all.iter().any(|(schedule, _)| {
             schedule.error.is_some() || schedule.newest.is_some() && !schedule.is_running
         });
-        if behind.is_none() && (has_result || awaited == Awaited::Settings) {
+        if !is_behind && (has_result || awaited == Awaited::Settings) {
             return Ok(());
         }
-        let running = all.iter().min_by_key(|(id, schedule, _)| (!schedule.is_running, *id));
-        watch.changed(admin, behind.or(running).map(|(id, ..)| *id)).await;
+        wait.until_event(admin).await;
     }
 }
 

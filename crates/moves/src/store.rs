@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId};
 use kalda_extensions::calls::store::{BUSY, Finding, Query, Reply, Task};
+use kalda_inspect::wait::Wait;
 
 use crate::Result;
 use crate::error::{refuse, waiting_for};
-use crate::query::{Watch, while_running};
+use crate::query::{self, while_running};
 use crate::retries::Retries;
 pub(crate) use recover::Given;
 pub use recover::{Recovery, RecoveryOptions};
@@ -36,13 +37,9 @@ pub struct Status {
 /// # Errors
 /// A broker does not respond, or does not know the call.
 pub async fn status(admin: &Admin) -> Result<Vec<Status>> {
-    watched_status(admin, &Watch::start()).await
-}
-
-async fn watched_status(admin: &Admin, watch: &Watch) -> Result<Vec<Status>> {
     let mut all = Vec::new();
     for broker in admin.nodes().await?.into_iter().map(|it| it.id) {
-        let asked = ask(admin, watch, broker, &Query::Status);
+        let asked = ask(admin, broker, &Query::Status);
         let Some(reply) = while_running(admin, broker, asked).await else { continue };
         all.push(match reply? {
             Reply::Status { place, problem } => Status { broker, place: Some(place), problem },
@@ -57,20 +54,18 @@ async fn watched_status(admin: &Admin, watch: &Watch) -> Result<Vec<Status>> {
 /// # Errors
 /// That broker cannot write the mark.
 pub async fn claim(admin: &Admin, broker: BrokerId) -> Result<Vec<Status>> {
-    match ask(admin, &Watch::start(), broker, &Query::Claim).await? {
+    match ask(admin, broker, &Query::Claim).await? {
         Reply::Status { .. } => {}
         other => return refuse(failure(broker, other)),
     }
     // The other brokers get the id of the store with their metadata.
-    let watch = Watch::start();
+    let mut wait = Wait::start();
     loop {
-        let all = watched_status(admin, &watch).await?;
-        match all.iter().find(|status| status.problem.is_some()) {
-            Some(late) if watch.waited() < CLAIM_WAIT => {
-                watch.changed(admin, Some(late.broker)).await
-            }
-            _ => return Ok(all),
+        let all = status(admin).await?;
+        if all.iter().all(|status| status.problem.is_none()) || wait.waited() >= CLAIM_WAIT {
+            return Ok(all);
         }
+        wait.until_event(admin).await;
     }
 }
 
@@ -86,9 +81,8 @@ pub async fn run(
 ) -> Result<Vec<Finding>> {
     // The task of an interrupted command goes on without it.
     let (begin, mut retries) = (Query::Begin(task), Retries::reporting("the broker's last task"));
-    let watch = Watch::start();
     let id = loop {
-        match ask(admin, &watch, broker, &begin).await? {
+        match ask(admin, broker, &begin).await? {
             Reply::Begun(id) => break id,
             Reply::Failed(why) if why == BUSY => {
                 retries.after(waiting_for(format!("broker {broker}: {why}"))).await?;
@@ -96,9 +90,9 @@ pub async fn run(
             other => return refuse(failure(broker, other)),
         }
     };
-    let mut all = Vec::new();
+    let (mut all, mut wait) = (Vec::new(), Wait::start());
     loop {
-        let reply = ask(admin, &watch, broker, &Query::Progress { id, from: all.len() }).await?;
+        let reply = ask(admin, broker, &Query::Progress { id, from: all.len() }).await?;
         let Reply::Progress { findings, objects, is_done } = reply else {
             return refuse(failure(broker, reply));
         };
@@ -108,13 +102,13 @@ pub async fn run(
         if is_done {
             return Ok(all);
         } else if is_waiting {
-            watch.changed(admin, Some(broker)).await;
+            wait.until_event(admin).await;
         }
     }
 }
 
-async fn ask(admin: &Admin, watch: &Watch, broker: BrokerId, query: &Query) -> Result<Reply> {
-    match watch.call(admin, broker, &query.text()).await? {
+async fn ask(admin: &Admin, broker: BrokerId, query: &Query) -> Result<Reply> {
+    match query::call(admin, broker, &query.text()).await? {
         Some(reply) => Ok(reply),
         None => refuse(format!(
             "broker {broker} runs Apache Kafka or an earlier release, and lacks this command"

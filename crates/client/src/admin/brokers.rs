@@ -71,17 +71,7 @@ impl Admin {
     /// # Errors
     /// The node returns an error, or does not respond in time.
     pub async fn query_kalda(&self, node: BrokerId, query: &str) -> Result<String> {
-        self.watch_kalda(node, query, 0).await
-    }
-
-    /// The same, but the node waits a while for a result that does not have the `known` checksum.
-    ///
-    /// # Errors
-    /// The same.
-    #[doc(hidden)]
-    pub async fn watch_kalda(&self, node: BrokerId, query: &str, known: i32) -> Result<String> {
         let request = DescribeClusterRequest {
-            kalda_known: known,
             endpoint_type: self.endpoint_type(),
             kalda_query: query.to_owned(),
             ..DescribeClusterRequest::default()

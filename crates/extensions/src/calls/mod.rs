@@ -2,9 +2,6 @@
 //!
 //! A call is a text in a tagged field of DescribeCluster, and so is its result. A node returns an empty text for a
 //! call that it does not know, and Apache Kafka for every call.
-//!
-//! A client that waits for a change sends the [`checksum`] of its last result, and the node holds the call until the
-//! result changes.
 
 /// Gives a query its text: the `PREFIX` of its module, and then the query as JSON.
 macro_rules! json_query {
@@ -28,6 +25,7 @@ macro_rules! json_query {
 pub mod backup;
 pub mod copies;
 pub mod erase;
+pub mod events;
 pub mod losses;
 pub mod node;
 pub mod queue;
@@ -81,6 +79,8 @@ pub enum Call<'a> {
     Life,
     /// Returns the size and the use of one topic, or of all.
     Usage(Option<&'a str>),
+    /// Returns when a command that waits should look again.
+    Events(events::Query),
     /// Returns alerts or history.
     Node(NodeQuery),
 }
@@ -106,12 +106,6 @@ pub enum Right<'a> {
     WatchErasure(&'a str),
     /// The handler checks each topic or subject, because only it knows them.
     OfEachItem,
-}
-
-/// Identifies the result of a call.
-#[must_use]
-pub fn checksum(result: &str) -> i32 {
-    kalda_records::crc32c(result.as_bytes()).cast_signed()
 }
 
 /// The text of [`Call::Find`].
@@ -150,6 +144,8 @@ impl<'a> Call<'a> {
             losses::Query::parse(rest).map(Self::Losses)
         } else if let Some(rest) = text.strip_prefix(queue::PREFIX) {
             queue::Query::parse(rest).map(Self::Queue)
+        } else if let Some(rest) = text.strip_prefix(events::PREFIX) {
+            events::Query::parse(rest).map(Self::Events)
         } else if text == crate::jobs::QUERY {
             Some(Self::Jobs)
         } else if let Some(topic) = text.strip_prefix(crate::jobs::TABLE_QUERY) {
@@ -194,26 +190,9 @@ impl<'a> Call<'a> {
             Self::Jobs => "ListJobs",
             Self::Table(_) => "DescribeTable",
             Self::Usage(_) => "DescribeUsage",
+            Self::Events(_) => "AwaitEvent",
             Self::Node(_) => "DescribeNode",
         }
-    }
-
-    /// Whether a node may hold the call, and repeat it after each event.
-    #[must_use]
-    pub fn can_be_held(&self) -> bool {
-        matches!(
-            self,
-            Self::Deleted
-                | Self::Backup(
-                    backup::Query::Schedule | backup::Query::Mirror | backup::Query::Paused
-                )
-                | Self::Copies(copies::Query::Erasures(_))
-                | Self::Erase(
-                    _,
-                    erase::Query::List | erase::Query::Status { .. } | erase::Query::Mirrors
-                )
-                | Self::Store(store::Query::Status | store::Query::Progress { .. })
-        )
     }
 
     /// No pattern here is a catch-all, so a new call does not compile without its right.
@@ -253,7 +232,7 @@ impl<'a> Call<'a> {
             // The handler returns nothing without `Read`.
             Self::Table(topic) => Right::DescribeTopic(topic),
             Self::Usage(Some(topic)) => Right::DescribeTopic(topic),
-            Self::Usage(None) | Self::Deleted => Right::OfEachItem,
+            Self::Usage(None) | Self::Deleted | Self::Events(_) => Right::OfEachItem,
             // The handler also checks the topic, and `Read` on both for a change.
             Self::Queue(query) => Right::DescribeGroup(&query.group),
             Self::Find(_, topic) => Right::ReadTopic(topic),

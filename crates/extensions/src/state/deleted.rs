@@ -68,8 +68,6 @@ pub struct KeptLog {
 /// What a broker knows, by topic id.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
-    /// The end of the metadata that it has applied.
-    pub metadata_end: i64,
     /// The topics that can be brought back.
     pub topics: BTreeMap<String, (Head, Vec<Partition>)>,
     /// The logs on its disks, also those that it is about to remove.

@@ -61,8 +61,8 @@ impl Entry {
         u32::from_be_bytes(part(&self.0, 0))
     }
 
-    pub(super) fn has(&self, hash: &Hash) -> bool {
-        self.0.starts_with(&hash.0)
+    pub(super) fn hash(&self) -> Hash {
+        Hash(part(&self.0, 0))
     }
 
     pub(super) fn place(&self) -> Place {

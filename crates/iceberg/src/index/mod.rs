@@ -35,6 +35,8 @@ pub(crate) struct Index {
     secret: RandomState,
     /// Those with which the keys have got their names.
     defaults: Defaults,
+    /// Whether two rows may have got the same name with these defaults.
+    pub(crate) may_have_twins: bool,
     /// The paths of the manifests whose files are listed.
     manifests: BTreeSet<String>,
     /// The data files of the table, by path.
@@ -69,7 +71,7 @@ impl Index {
     /// Begins again if a new version of the keys' schema has changed their names.
     pub(crate) fn follow(&mut self, defaults: &Defaults) {
         if self.defaults != *defaults {
-            *self = Self { defaults: defaults.clone(), ..Self::default() };
+            *self = Self { defaults: defaults.clone(), may_have_twins: true, ..Self::default() };
         }
     }
 
@@ -79,7 +81,9 @@ impl Index {
         // After a rollback, a deleted row may be back.
         if self.generation != table.deletes.generation || self.next_number > u32::MAX / 2 {
             let defaults = std::mem::take(&mut self.defaults);
-            *self = Self { generation: table.deletes.generation, defaults, ..Self::default() };
+            let (generation, may_have_twins) =
+                (table.deletes.generation, defaults != *Defaults::NONE);
+            *self = Self { generation, defaults, may_have_twins, ..Self::default() };
         }
         let of_data = || manifests.iter().filter(|manifest| manifest.content == 0);
         let current = BTreeSet::from_iter(of_data().map(|manifest| &manifest.manifest_path));
@@ -148,6 +152,18 @@ impl Index {
             }
         });
         found.map_err(|error| failure(&error))
+    }
+
+    /// The paths and numbers of the rows that share a name, grouped by that name. It reads the whole index.
+    pub(crate) async fn twins<'a>(
+        &'a self,
+        deletes: &'a Deletes,
+    ) -> Result<Vec<Vec<(&'a str, usize)>>> {
+        let files = Numbered::of(&self.files, deletes);
+        let row = |entry: &Entry| Some((files.path_of(entry.place())?, entry.place().row as usize));
+        let groups = self.runs.repeated(|entry| row(entry).is_some()).await;
+        let groups = groups.map_err(|error| failure(&error))?;
+        Ok(groups.iter().map(|group| group.iter().filter_map(row).collect()).collect())
     }
 
     async fn add(&mut self, table: &Table<'_>, loaded: &Loaded, scratch: &Scratch) -> Result<()> {

@@ -101,10 +101,37 @@ impl Runs {
                 let first = entries.partition_point(|entry| entry.start() < hash.start());
                 let near =
                     entries[first..].iter().take_while(|entry| entry.start() == hash.start());
-                near.filter(|entry| entry.has(hash)).for_each(|entry| visit(label, entry));
+                near.filter(|entry| entry.hash() == *hash).for_each(|entry| visit(label, entry));
             }
         }
         Ok(())
+    }
+
+    /// The live entries that share their hash with another one, grouped by that hash.
+    pub(super) async fn repeated(
+        &self,
+        is_live: impl Fn(&Entry) -> bool,
+    ) -> io::Result<Vec<Vec<Entry>>> {
+        let (mut all, mut near) = (Vec::new(), Vec::<Entry>::new());
+        let mut close = |near: &mut Vec<Entry>| {
+            if near.len() > 1 {
+                near.retain(&is_live);
+                near.sort_unstable_by_key(Entry::hash);
+                let groups = near.chunk_by(|one, next| one.hash() == next.hash());
+                all.extend(groups.filter(|group| group.len() > 1).map(<[Entry]>::to_vec));
+            }
+            near.clear();
+        };
+        let add = |entry: Entry| {
+            if near.last().is_some_and(|last| last.start() != entry.start()) {
+                close(&mut near);
+            }
+            near.push(entry);
+            Ok(())
+        };
+        in_order(&self.runs, add).await?;
+        close(&mut near);
+        Ok(all)
     }
 
     /// Frees the memory of the pending entries.
@@ -126,7 +153,22 @@ async fn merge(
     is_live: impl Fn(&Entry) -> bool,
 ) -> io::Result<Run> {
     let mut merged = Run::with_room(runs.iter().map(|run| run.len).sum(), scratch)?;
-    let (mut cursors, mut heads, mut chunk) = (Vec::new(), BinaryHeap::new(), Vec::new());
+    let mut chunk = Vec::new();
+    let add = |entry: Entry| {
+        chunk.extend(Some(entry).filter(&is_live));
+        if chunk.len() == CHUNK_LEN {
+            merged.append(&chunk)?;
+            chunk.clear();
+        }
+        Ok(())
+    };
+    in_order(runs, add).await?;
+    merged.append(&chunk).map(|()| merged)
+}
+
+/// Calls `visit` for all entries, ordered by the start of their hashes.
+async fn in_order(runs: &[Run], mut visit: impl FnMut(Entry) -> io::Result<()>) -> io::Result<()> {
+    let (mut cursors, mut heads, mut count) = (Vec::new(), BinaryHeap::new(), 0_usize);
     for run in runs {
         let mut cursor = Cursor { run, next: 0, chunk: Default::default() };
         heads.extend(cursor.peek()?.map(|start| Reverse((start, cursors.len()))));
@@ -134,19 +176,18 @@ async fn merge(
     }
     while let Some(mut head) = heads.peek_mut() {
         let cursor = &mut cursors[head.0.1];
-        chunk.extend(cursor.chunk.next().filter(&is_live));
+        cursor.chunk.next().map_or(Ok(()), &mut visit)?;
         match cursor.peek()? {
             Some(start) => head.0.0 = start,
             None => _ = PeekMut::pop(head),
         }
-        if chunk.len() == CHUNK_LEN {
-            merged.append(&chunk)?;
-            chunk.clear();
+        count += 1;
+        if count.is_multiple_of(CHUNK_LEN) {
             // The requests of other tables must not time out meanwhile.
             tokio::task::yield_now().await;
         }
     }
-    merged.append(&chunk).map(|()| merged)
+    Ok(())
 }
 
 impl Run {

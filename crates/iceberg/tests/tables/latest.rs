@@ -408,6 +408,32 @@ async fn a_missing_field_of_a_key_has_its_first_default() {
 }
 
 #[tokio::test]
+async fn of_keys_that_a_new_default_makes_equal_the_newest_stays() {
+    let (bare, full) = (|id| json!({"id": id}), |id| json!({"id": id, "region": "eu"}));
+    let json_schemas = [json!({}), json!({"properties": {"region": {"default": "eu"}}})];
+    let message =
+        |label| format!("syntax = 'proto3'; message K {{ int32 id = 1; {label} int32 n = 2; }}");
+    let zero = |id| json!({"id": id, "n": 0});
+    let formats: [(_, _, &dyn Fn(i32) -> Value); 2] = [
+        (Json, json_schemas.map(|schema| schema.to_string()), &full),
+        (Protobuf, ["optional", ""].map(message), &zero),
+    ];
+    for (format, versions, full) in formats {
+        let scene = with_any_values().await;
+        let write = async |version: usize, key: Value| {
+            let key = scene.encode("t-key", format, &versions[version], &key).await;
+            scene.row_of(Record::to("t").key(key).value("v")).await;
+        };
+        for key in [bare(1), full(2), full(1), bare(2), bare(3)] {
+            write(0, key).await;
+        }
+        assert_eq!(offsets(&scene).await, [0, 1, 2, 3, 4], "{format:?}");
+        write(1, bare(4)).await;
+        assert_eq!(offsets(&scene).await, [2, 3, 4, 5], "{format:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_name_that_goes_to_another_field_of_the_key_pauses_the_table() {
     let mut scene = with_any_values().await;
     scene.wish.settings.errors = Errors::Keep;

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId, OffsetSpec, TopicPartition};
 use kalda_env::Rng;
+use kalda_inspect::wait::Wait;
 
 use super::{Bound, ErasurePlace, ErasureTarget, Kind, Mirrors, Order, Query, Reply, SetAside};
 use crate::error::{refuse, waiting_for};
-use crate::query::Watch;
+use crate::query;
 use crate::retries::Retries;
 use crate::{Error, Result};
 
@@ -39,7 +40,7 @@ pub enum Wanted<'a> {
 }
 
 /// What the brokers have reported about an order.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct ErasureReport {
     /// The topic.
     pub topic: String,
@@ -50,7 +51,7 @@ pub struct ErasureReport {
     /// The most that a broker has reported as removed. It forgets some of it at a restart.
     removed: BTreeMap<(Kind, Option<i32>, i32), ErasurePlace>,
     clean_rounds: u32,
-    watch: Watch,
+    wait: Wait,
     /// Whether the last round has asked for the backups.
     were_backups_due: bool,
 }
@@ -63,7 +64,7 @@ pub async fn open_orders(admin: &Admin, topic: &str) -> Result<Vec<Order>> {
     let mut texts = BTreeSet::new();
     let mut outcome = Err(waiting_for("a broker"));
     for broker in admin.nodes().await? {
-        match ask(admin, &Watch::start(), broker.id, topic, &Query::List).await {
+        match ask(admin, broker.id, topic, &Query::List).await {
             Ok(Reply::Orders(orders)) => {
                 texts.extend(orders);
                 outcome = Ok(());
@@ -136,9 +137,9 @@ pub async fn prepare(
 /// # Errors
 /// The cluster refuses, or does not respond. In the second case the order may be stored.
 pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
-    let (mut query, watch) = (Query::Place(order.to_string()), Watch::start());
-    while watch.waited() < ORDER_WAIT {
-        let (broker, Reply::Orders(texts)) = ask_any(admin, &watch, topic, &query).await? else {
+    let (mut query, mut wait) = (Query::Place(order.to_string()), Wait::start());
+    while wait.waited() < ORDER_WAIT {
+        let Reply::Orders(texts) = ask_any(admin, topic, &query).await? else {
             return refuse("the broker has not stored the order");
         };
         let mut orders = texts.iter().filter_map(|text| Order::parse(text));
@@ -147,7 +148,7 @@ pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
         }
         // The controller has stored it, but the metadata of the broker is behind.
         if std::mem::replace(&mut query, Query::List) == Query::List {
-            watch.changed(admin, Some(broker)).await;
+            wait.until_event(admin).await;
         }
     }
     Err(waiting_for("a broker to show the erasure. It is ordered; follow it with --resume"))
@@ -158,7 +159,7 @@ pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
 /// # Errors
 /// The cluster refuses, or does not respond.
 pub async fn close(admin: &Admin, topic: &str, id: u64) -> Result<()> {
-    ask_any(admin, &Watch::start(), topic, &Query::Close(id)).await.map(drop)
+    ask_any(admin, topic, &Query::Close(id)).await.map(drop)
 }
 
 /// As [`close`]. Mirrors that have not begun, and restores, will not apply the order.
@@ -166,45 +167,34 @@ pub async fn close(admin: &Admin, topic: &str, id: u64) -> Result<()> {
 /// # Errors
 /// The cluster refuses, or does not respond.
 pub async fn withdraw(admin: &Admin, topic: &str, id: u64) -> Result<()> {
-    ask_any(admin, &Watch::start(), topic, &Query::Withdraw(id)).await.map(drop)
+    ask_any(admin, topic, &Query::Withdraw(id)).await.map(drop)
 }
 
-/// The mirrors that follow a topic, with the broker that tells of them. `None` if no broker can.
+/// The mirrors that follow a topic. `None` if no broker can tell.
 ///
 /// # Errors
 /// The cluster refuses, or does not respond.
-pub async fn mirrors(
-    admin: &Admin,
-    watch: &Watch,
-    topic: &str,
-) -> Result<Option<(BrokerId, Mirrors)>> {
-    match watch.call_any(admin, &Query::Mirrors.text(topic)).await? {
-        Some((broker, Reply::Mirrors(mirrors))) => Ok(Some((broker, mirrors))),
-        Some((_, Reply::Refused(why))) => refuse(why),
+pub async fn mirrors(admin: &Admin, topic: &str) -> Result<Option<Mirrors>> {
+    match query::call_any(admin, &Query::Mirrors.text(topic)).await? {
+        Some(Reply::Mirrors(mirrors)) => Ok(Some(mirrors)),
+        Some(Reply::Refused(why)) => refuse(why),
         _ => Ok(None),
     }
 }
 
-async fn ask(
-    admin: &Admin,
-    watch: &Watch,
-    broker: BrokerId,
-    topic: &str,
-    query: &Query,
-) -> Result<Reply> {
-    try_ask(admin, watch, broker, topic, query).await?.map_or_else(|| unable(broker), Ok)
+async fn ask(admin: &Admin, broker: BrokerId, topic: &str, query: &Query) -> Result<Reply> {
+    try_ask(admin, broker, topic, query).await?.map_or_else(|| unable(broker), Ok)
 }
 
 /// `None` if the broker does not know the query.
 async fn try_ask(
     admin: &Admin,
-    watch: &Watch,
     broker: BrokerId,
     topic: &str,
     query: &Query,
 ) -> Result<Option<Reply>> {
     let query = query.text(topic);
-    let asked = tokio::time::timeout(RESPONSE_MAX, watch.call(admin, broker, &query)).await;
+    let asked = tokio::time::timeout(RESPONSE_MAX, query::call(admin, broker, &query)).await;
     match asked.map_err(|_| waiting_for(format!("broker {broker}")))?? {
         Some(Reply::Refused(why)) => refuse(why),
         reply => Ok(reply),
@@ -217,16 +207,11 @@ fn unable<T>(broker: BrokerId) -> Result<T> {
     ))
 }
 
-async fn ask_any(
-    admin: &Admin,
-    watch: &Watch,
-    topic: &str,
-    query: &Query,
-) -> Result<(BrokerId, Reply)> {
+async fn ask_any(admin: &Admin, topic: &str, query: &Query) -> Result<Reply> {
     let mut failure = Err(waiting_for("a broker"));
     for broker in admin.nodes().await? {
-        failure = match try_ask(admin, watch, broker.id, topic, query).await {
-            Ok(Some(reply)) => return Ok((broker.id, reply)),
+        failure = match try_ask(admin, broker.id, topic, query).await {
+            Ok(Some(reply)) => return Ok(reply),
             Ok(None) => unable(broker.id),
             Err(error) if error.is_retriable() => Err(error),
             Err(error) => return Err(error),
@@ -246,7 +231,7 @@ impl ErasureReport {
             places: Vec::new(),
             removed,
             clean_rounds: 0,
-            watch: Watch::start(),
+            wait: Wait::start(),
             were_backups_due: false,
         }
     }
@@ -271,16 +256,20 @@ impl ErasureReport {
             .unwrap_or_default()
     }
 
-    /// Asks until the erasure is complete, or has to wait for a place.
+    /// Asks until the erasure is complete, or has to wait for a place. The reports of one caller share a `wait`.
     ///
     /// # Errors
     /// As [`ErasureReport::ask_all`].
-    pub async fn advance(&mut self, admin: &Admin) -> Result<()> {
+    pub async fn advance(&mut self, admin: &Admin, wait: &mut Wait) -> Result<()> {
+        wait.restart();
         for _ in 0..ROUNDS_MAX {
             if self.is_complete() {
                 break;
             }
-            self.ask_all(admin).await?;
+            if self.is_waiting() {
+                wait.until_event(admin).await;
+            }
+            self.round(admin).await?;
             if self.open().any(|(_, place)| !place.kind.comes_last()) {
                 break;
             }
@@ -288,17 +277,27 @@ impl ErasureReport {
         Ok(())
     }
 
-    /// Asks every registered broker once, also those without a replica.
+    /// Asks every registered broker once, also those without a replica. After an open round, it first waits for an event.
     ///
     /// # Errors
     /// A broker refuses. One that does not respond is a place that is not done.
     pub async fn ask_all(&mut self, admin: &Admin) -> Result<()> {
-        let are_backups_due = self.clean_rounds >= CLEAN_ROUNDS;
-        let were_backups_due = std::mem::replace(&mut self.were_backups_due, are_backups_due);
-        let awaited = self.open().find(|(_, place)| are_backups_due || !place.kind.comes_last());
-        if let Some((broker, _)) = awaited.filter(|_| were_backups_due == are_backups_due) {
-            self.watch.changed(admin, Some(BrokerId(*broker))).await;
+        if self.is_waiting() {
+            self.wait.until_event(admin).await;
         }
+        self.round(admin).await
+    }
+
+    /// Whether the next round would repeat the last one, which has found an open place.
+    fn is_waiting(&self) -> bool {
+        let are_backups_due = self.clean_rounds >= CLEAN_ROUNDS;
+        are_backups_due == self.were_backups_due
+            && self.open().any(|(_, place)| are_backups_due || !place.kind.comes_last())
+    }
+
+    async fn round(&mut self, admin: &Admin) -> Result<()> {
+        let are_backups_due = self.clean_rounds >= CLEAN_ROUNDS;
+        self.were_backups_due = are_backups_due;
         let query = Query::Status { id: self.order.id, are_backups_due };
         let mut places = Vec::new();
         // The first request gives the client the addresses of brokers that have returned.
@@ -329,7 +328,7 @@ impl ErasureReport {
         broker: BrokerId,
         query: &Query,
     ) -> Result<Vec<ErasurePlace>> {
-        match ask(admin, &self.watch, broker, &self.topic, query).await {
+        match ask(admin, broker, &self.topic, query).await {
             Ok(Reply::Places(places)) => Ok(places),
             Err(error) if !error.is_retriable() => Err(error),
             _ => Ok(vec![ErasurePlace::obstacle("it does not respond")]),

@@ -11,6 +11,7 @@ use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, TopicPartition, Uuid};
 use kalda_extensions::calls::copies::Query;
 use kalda_extensions::state::ledger::{Entry, Follower, Ledger};
+use kalda_inspect::wait::Wait;
 use tokio::time::Instant;
 
 use super::plan::ORIGIN;
@@ -20,7 +21,7 @@ use super::{Clusters, Problem, holds, source};
 use crate::Result;
 use crate::erase::{self, Bound, ErasureReport, ErasureTarget, Order};
 use crate::error::{refuse, waiting_for};
-use crate::query::Watch;
+use crate::query;
 
 /// Longer than a fetch from before an erasure can be on its way. Later fetches lack the records.
 const FETCH_MAX: Duration = Duration::from_secs(45);
@@ -36,6 +37,8 @@ pub(super) struct Erasures {
     read: Option<i64>,
     /// By the id in the source.
     topics: BTreeMap<String, Followed>,
+    /// For the erasures in the target.
+    wait: Wait,
 }
 
 #[derive(Default)]
@@ -80,15 +83,16 @@ impl Erasures {
     }
 
     /// Returns when the source has an entry that is not read yet. Never, if the source cannot tell.
-    pub(super) async fn until_new(&self, source: &Admin) {
-        let (watch, query) = (Watch::start(), Query::Erasures(self.read.unwrap_or(0)).text());
+    pub(super) async fn until_new(&self, source: &Admin, wait: &mut Wait) {
+        let query = Query::Erasures(self.read.unwrap_or(0)).text();
+        wait.restart();
         while self.are_known()
-            && let Ok(Some((broker, ledger))) = watch.call_any::<Ledger>(source, &query).await
+            && let Ok(Some(ledger)) = query::call_any::<Ledger>(source, &query).await
         {
             if Some(ledger.last_sequence) > self.read {
                 return;
             }
-            watch.changed(source, Some(broker)).await;
+            wait.until_event(source).await;
         }
         std::future::pending().await
     }
@@ -108,7 +112,7 @@ impl Erasures {
                 continue;
             };
             while began.elapsed() < ROUND_MAX {
-                match followed.step(target, copy).await {
+                match followed.step(target, copy, &mut self.wait).await {
                     Ok(true) => continue,
                     Ok(false) => problems.extend(followed.lateness().map(|why| problem(copy, why))),
                     Err(error) => problems.push(problem(copy, error)),
@@ -139,7 +143,12 @@ impl Erasures {
 
 impl Followed {
     /// Returns whether it has completed an erasure.
-    async fn step(&mut self, target: &Admin, copy: &TopicDescription) -> Result<bool> {
+    async fn step(
+        &mut self,
+        target: &Admin,
+        copy: &TopicDescription,
+        wait: &mut Wait,
+    ) -> Result<bool> {
         let topic = copy.name.as_str();
         let Some((entry, since)) = self.due.first() else { return Ok(false) };
         let report = match &mut self.report {
@@ -164,10 +173,10 @@ impl Followed {
         if !report.order.bounds.is_empty() {
             // Each time, because a user of the target can close the order.
             erase::place(target, topic, &report.order).await?;
-            report.advance(target).await?;
+            report.advance(target, wait).await?;
             // The erasure in the source waits. One that takes longer must not delay every round.
             while !report.is_complete() && since.elapsed() < ROUND_MAX {
-                report.advance(target).await?;
+                report.advance(target, wait).await?;
             }
             if !report.is_complete() {
                 return Ok(false);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use kalda_client::{Admin, TopicPartition, Uuid};
 use kalda_extensions::state::hold::ERASURES;
 use kalda_extensions::state::mirror::is_copy;
+use kalda_inspect::wait::Wait;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
@@ -19,7 +20,7 @@ use super::{Host, MirrorPlan, MirrorReport};
 use crate::Result;
 use crate::hold::{Hold, Needs};
 use crate::leaders::Offsets;
-use crate::query::{Query, Watch};
+use crate::query::{self, Query};
 
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long the end of a mirror waits for the release. Otherwise the holds expire.
@@ -121,12 +122,12 @@ pub(super) async fn copier(target: &Admin) -> Result<String> {
 
 /// The brokers release the holds of switched topics, but only while they have the plan.
 pub(super) async fn await_release(target: &Admin) {
-    let (watch, text) = (Watch::start(), Query::Mirror.text());
+    let mut wait = Wait::start();
     let waiting = async {
         for node in target.nodes().await.unwrap_or_default() {
-            let ask = || watch.call::<MirrorReport>(target, node.id, &text);
+            let ask = || query::ask::<MirrorReport>(target, node.id, Query::Mirror);
             while ask().await.ok().flatten().is_some_and(|it| it.is_holding) {
-                watch.changed(target, Some(node.id)).await;
+                wait.until_event(target).await;
             }
         }
     };

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kalda_client::{Admin, BrokerId};
+use kalda_client::Admin;
+use kalda_inspect::wait::Wait;
 use serde::{Deserialize, Serialize};
 
 use super::MirrorPlan;
 use super::plan::STATE;
 use super::topics::TargetTopics;
 use crate::Result;
-use crate::query::{self, Query, Watch};
+use crate::query::{self, Query};
 
 /// How long a command waits for the reports that it expects.
 const WAIT_MAX: Duration = Duration::from_secs(30);
@@ -82,8 +83,6 @@ pub struct Status {
     pub has_begun: bool,
     /// The newest survey, with the problems of all brokers.
     pub survey: Survey,
-    /// A broker that has not begun, or else the one that makes the surveys.
-    awaited: Option<BrokerId>,
 }
 
 impl MirrorReport {
@@ -110,64 +109,28 @@ impl Problem {
 /// # Errors
 /// The cluster refuses, or cannot be reached.
 pub async fn status(target: &Admin) -> Result<Status> {
-    watched_status(target, &Watch::start()).await
-}
-
-/// The status when every broker has tried to reach the source, or after half a minute.
-///
-/// # Errors
-/// As for [`status`].
-pub async fn await_begin(target: &Admin) -> Result<Status> {
-    let watch = Watch::start();
-    loop {
-        let status = watched_status(target, &watch).await?;
-        if status.has_begun || watch.waited() > WAIT_MAX {
-            return Ok(status);
-        }
-        watch.changed(target, status.awaited).await;
-    }
-}
-
-/// Asks the brokers for new rounds until they report none of the `accepted` problems.
-pub(super) async fn await_accepted(target: &Admin, accepted: &[String]) -> Result<()> {
-    let watch = Watch::start();
-    let is_accepted =
-        |problem: &Problem| accepted.iter().any(|text| problem.text.starts_with(text));
-    loop {
-        let status = watched_status(target, &watch).await?;
-        if !status.survey.problems.iter().any(is_accepted) || watch.waited() > WAIT_MAX {
-            return Ok(());
-        }
-        query::tell_all(target, Query::RetryMirror).await?;
-        watch.changed(target, status.awaited).await;
-    }
-}
-
-async fn watched_status(target: &Admin, watch: &Watch) -> Result<Status> {
     let Some(plan) = MirrorPlan::read(target).await? else { return left_over(target).await };
-    let (mut late, mut surveys, nodes) = (None, Vec::new(), target.nodes().await?);
+    let (mut is_late, mut surveys, nodes) = (false, Vec::new(), target.nodes().await?);
     let (mut problems, mut losses) = (Vec::new(), Vec::new());
     for node in &nodes {
         let at_broker = |text: &str| Problem::general(format!("broker {}: {text}", node.id));
-        let text = Query::Mirror.text();
-        let asked = watch.call::<MirrorReport>(target, node.id, &text);
+        let asked = query::ask::<MirrorReport>(target, node.id, Query::Mirror);
         let Some(response) = query::while_running(target, node.id, asked).await else { continue };
         match response {
             Ok(Some(report)) if report.plan.as_ref() == Some(&plan) => {
-                late = late.or((!report.has_begun).then_some(node.id));
+                is_late |= !report.has_begun;
                 let named = |it: Problem| if it.topic.is_some() { it } else { at_broker(&it.text) };
                 problems.extend(report.problems.into_iter().map(named));
                 losses.extend(report.losses.into_iter().map(|loss| loss.text));
                 surveys.extend(report.survey);
             }
-            Ok(Some(_)) => late = Some(node.id),
+            Ok(Some(_)) => is_late = true,
             Ok(None) => problems.push(at_broker("it runs Apache Kafka or an earlier release")),
             Err(error) if error.is_retriable() => problems.push(at_broker(&error.to_string())),
             Err(error) => return Err(error),
         }
     }
-    let has_begun = late.is_none() && !(surveys.is_empty() && problems.is_empty());
-    let awaited = late.or(nodes.iter().map(|node| node.id).min());
+    let has_begun = !is_late && !(surveys.is_empty() && problems.is_empty());
     let mut survey = surveys.into_iter().max_by_key(|it| it.time_ms).unwrap_or_default();
     // A switch may have ended since the survey.
     let here = TargetTopics::read(target).await?;
@@ -175,6 +138,12 @@ async fn watched_status(target: &Admin, watch: &Watch) -> Result<Status> {
         if let Some(state) = here.own(&topic.name, STATE) {
             (topic.state, topic.lag) = (state.to_owned(), None);
         }
+    }
+    for topic in here.unswitched().filter(|it| here.is_following(&it.name)) {
+        let unled = topic.partitions.iter().find(|partition| partition.leader.is_none());
+        let text =
+            unled.map(|it| format!("partition {} has no leader, so it is not copied", it.index));
+        problems.extend(text.map(|text| Problem::of(&topic.name, text)));
     }
     // The last lag says nothing about records that have arrived since the copy stopped.
     for topic in survey.topics.iter_mut().filter(|it| it.lag == Some(0)) {
@@ -187,7 +156,37 @@ async fn watched_status(target: &Admin, watch: &Watch) -> Result<Status> {
     survey.problems.dedup();
     // An earlier leader reports the same.
     survey.notes.extend(std::collections::BTreeSet::from_iter(losses));
-    Ok(Status { plan: Some(plan), has_begun, survey, awaited })
+    Ok(Status { plan: Some(plan), has_begun, survey })
+}
+
+/// The status when every broker has tried to reach the source, or after half a minute.
+///
+/// # Errors
+/// As for [`status`].
+pub async fn await_begin(target: &Admin) -> Result<Status> {
+    let mut wait = Wait::start();
+    loop {
+        let status = status(target).await?;
+        if status.has_begun || wait.waited() > WAIT_MAX {
+            return Ok(status);
+        }
+        wait.until_event(target).await;
+    }
+}
+
+/// Asks the brokers for new rounds until they report none of the `accepted` problems.
+pub(super) async fn await_accepted(target: &Admin, accepted: &[String]) -> Result<()> {
+    let mut wait = Wait::start();
+    let is_accepted =
+        |problem: &Problem| accepted.iter().any(|text| problem.text.starts_with(text));
+    loop {
+        let status = status(target).await?;
+        if !status.survey.problems.iter().any(is_accepted) || wait.waited() > WAIT_MAX {
+            return Ok(());
+        }
+        query::tell_all(target, Query::RetryMirror).await?;
+        wait.until_event(target).await;
+    }
 }
 
 /// Topics stay read-only if someone removes the settings of the brokers.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::OffsetSpec::Latest;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::findings::{self, Finding, Kind};
 use super::plan::Filter;
@@ -24,7 +24,9 @@ const REST_FACTOR: u32 = 20;
 pub(super) async fn run(host: &dyn Host, plan: &MirrorPlan, filter: &Filter) -> Result<()> {
     let (target, mut resting) = (host.client()?, BTreeMap::new());
     loop {
-        sleep(PAUSE).await;
+        // A switch does not wait for the pause.
+        let retries = host.retries();
+        let _due = timeout(PAUSE, host.until(&|| host.retries() != retries)).await;
         resting.retain(|_, until| *until > Instant::now());
         let open = host.led().into_iter().filter(|led| !resting.contains_key(led)).map(|led| {
             let mut own = Finding::at(host, &led.name.topic);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{CommittedOffsets, OffsetSpec::Latest};
+use kalda_inspect::wait::Wait;
 use tokio::time::{Instant, sleep_until};
 
 use super::fence::Fence;
@@ -19,6 +20,8 @@ use super::views::Views;
 use super::{Clusters, MirrorPlan, Problem, bounds, groups, status};
 use crate::error::{refuse, waiting_for};
 use crate::leaders::Offsets;
+use crate::manifest::OFFSETS_TOPIC;
+use crate::query::{self, Query};
 use crate::retries::next_look;
 use crate::{Notes, Result};
 
@@ -45,6 +48,11 @@ pub(super) async fn await_still(
     let (mut leaky, mut transactions) = (fence.filter(|it| it.has_gap()), Transactions::default());
     let (began, mut planner) = (Instant::now(), Planner::default());
     let (mut last, mut since, mut noted) = (Still::default(), began, began);
+    let here = TargetTopics::read(clusters.target).await;
+    let topics = here.iter().flat_map(|here| chosen(here, &options.scope)).map(|it| &*it.name);
+    let topics = Vec::from_iter(topics.chain([OFFSETS_TOPIC]).map(str::to_owned));
+    let (mut in_source, mut in_target) = (Wait::for_records(&topics), Wait::for_records(&topics));
+    let mut has_urged = false;
     loop {
         let asked = Instant::now();
         let (still, mut obstacles) = match look(clusters, plan, options, &mut planner).await {
@@ -60,7 +68,10 @@ pub(super) async fn await_still(
         }
         let is_same = still == last;
         if !is_same {
-            (last, since) = (still, Instant::now());
+            (last, since, has_urged) = (still, Instant::now(), false);
+        } else if !obstacles.is_empty() && !std::mem::replace(&mut has_urged, true) {
+            // The brokers would copy the last offsets only in their next round.
+            let _failed = query::tell_all(clusters.target, Query::RetryMirror).await;
         }
         if obstacles.is_empty() {
             if is_same && asked.saturating_duration_since(since) >= options.quiet {
@@ -76,7 +87,12 @@ pub(super) async fn await_still(
             notes(format!("Waiting, because of this:\n  {lines}"));
             noted = Instant::now();
         }
-        sleep_until(next_look(LOOK_PAUSE, since + options.quiet)).await;
+        tokio::select! {
+            biased;
+            () = in_source.until_event(clusters.source) => {}
+            () = in_target.until_event(clusters.target) => {}
+            () = sleep_until(next_look(LOOK_PAUSE, since + options.quiet)) => {}
+        }
     }
 }
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use kalda_client::admin::{AlterOp, ConfigResource, TopicDescription};
 use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec::Latest};
-use kalda_inspect::polling::Polling;
 use kalda_inspect::schemas::copy::OtherRegistry;
+use kalda_inspect::wait::Wait;
 
 use super::access::Access;
 use super::epochs::{self, Above};
@@ -340,8 +340,9 @@ async fn prepare_fence<'a>(
     options: &SwitchOptions,
     notes: Notes<'_>,
 ) -> Result<Fence<'a>> {
-    let (wanted, polling) = (fenced(clusters, plan, &options.scope).await?, Polling::start());
+    let wanted = fenced(clusters, plan, &options.scope).await?;
     let names = Vec::from_iter(wanted.iter().map(|it| it.name.clone()));
+    let mut wait = Wait::for_records(&names);
     let all = Vec::from_iter(wanted.iter().flat_map(partitions));
     let there = requests::offsets(clusters.source, all.clone(), Latest).await?;
     loop {
@@ -353,10 +354,10 @@ async fn prepare_fence<'a>(
         else {
             return Fence::prepare(clusters.source, &here, &names, notes).await;
         };
-        if polling.waited() >= options.timeout {
+        if wait.waited() >= options.timeout {
             return refuse(format!("nothing was switched, because {why}"));
         }
-        polling.pause().await;
+        wait.until_event(clusters.target).await;
     }
 }
 

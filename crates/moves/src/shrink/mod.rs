@@ -19,8 +19,7 @@ use std::time::Duration;
 
 use kalda_client::OffsetSpec::{Earliest, Latest};
 use kalda_client::{Admin, CommittedOffset, TopicPartition, Uuid};
-use kalda_inspect::polling::Polling;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::error::{refuse, waiting_for};
 use crate::hold::Hold;
@@ -273,7 +272,7 @@ impl Work<'_> {
 
     /// Waits until the running groups have read what is copied, and the copy is close to the end.
     async fn catch_up(&self, merge: &mut Merge) -> Result<()> {
-        let (polling, read_ends) = (Polling::start(), merge.last().read_ends.clone());
+        let (mut wait, read_ends) = (self.topic.wait(), merge.last().read_ends.clone());
         let mut noted = Instant::now();
         loop {
             let (round, ends) = (Instant::now(), self.topic.offsets(Latest).await?);
@@ -290,17 +289,17 @@ impl Work<'_> {
                 if !groups.iter().any(may_run) {
                     return Ok(());
                 }
-                polling.pause().await;
+                wait.until_event(self.topic.admin()).await;
                 continue;
             }
-            if polling.waited() >= self.options.timeout {
+            if wait.waited() >= self.options.timeout {
                 return refuse(format!("the time is over, {}", because(&obstacles)));
             }
             if noted.elapsed() >= NOTE_PAUSE {
                 (self.notes)(format!("Waiting, {}", because(&obstacles)));
                 noted = Instant::now();
             }
-            polling.pause().await;
+            wait.until_event(self.topic.admin()).await;
         }
     }
 
@@ -315,6 +314,7 @@ impl Work<'_> {
         self.lease.next_phase().await?;
         self.topic.final_ends(self.lease.staging()).await?;
         let (mut last, mut since, mut is_fetched) = (None, Instant::now(), false);
+        let mut wait = self.topic.wait();
         loop {
             let (asked, producers) = (Instant::now(), self.topic.producers().await?);
             // Only markers can still be appended, and none once all transactions have ended.
@@ -348,7 +348,9 @@ impl Work<'_> {
                 }
                 return Ok(look.obstacles);
             }
-            sleep_until(next_look(LOOK_PAUSE, since + QUIET)).await;
+            // A fetch is no event.
+            let due = next_look(LOOK_PAUSE, since + QUIET);
+            let _due = timeout_at(due, wait.until_event(self.topic.admin())).await;
         }
     }
 

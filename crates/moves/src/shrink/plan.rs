@@ -67,7 +67,7 @@ pub(super) async fn prepare(
     key_order: KeyOrder,
 ) -> Result<Prepared> {
     for node in topic.admin().nodes().await? {
-        match topic.pauses_at(&crate::query::Watch::start(), node.id).await {
+        match topic.pauses_at(node.id).await {
             // It has failed just now. The pause needs every broker that runs.
             Err(error) if error.is_retriable() => {}
             asked => drop(asked?),

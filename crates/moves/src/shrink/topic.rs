@@ -8,6 +8,7 @@ use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::calls::copies;
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
+use kalda_inspect::wait::Wait;
 use kalda_protocol::messages::write_txn_markers::{ImportPartition, WriteTxnMarkersRequest};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
@@ -18,7 +19,8 @@ use crate::error::{check, refuse, waiting_for};
 use crate::hold::Needs;
 use crate::import::{REQUEST_PARTITIONS, empty_batch};
 use crate::leaders::Leaders;
-use crate::query::{self, Consumers, Query, Watch};
+use crate::manifest::OFFSETS_TOPIC;
+use crate::query::{self, Consumers, Query};
 use crate::retries::Retries;
 use crate::{Error, Result, coordinators, topic_settings};
 
@@ -27,6 +29,8 @@ const BUFFER_BYTES: usize = 64 * 1024 * 1024;
 /// A consumer that assigns its partitions itself is no member, and shows only by its commits. This is a
 /// little more than the default of `auto.commit.interval.ms`.
 const COMMIT_WAIT: Duration = Duration::from_secs(6);
+/// How long a broker may take to apply the metadata before the shrink begins the attempt again.
+const METADATA_WAIT: Duration = Duration::from_secs(1);
 /// After this time, another broker may have become the leader.
 const LEADER_WAIT: Duration = Duration::from_secs(1);
 
@@ -239,9 +243,14 @@ impl Topic {
         Retries::default().repeat(|| self.import(&all, &look)).await
     }
 
+    /// A wait for the producers and the groups of the topic.
+    pub(super) fn wait(&self) -> Wait {
+        Wait::for_records([&self.described.name, OFFSETS_TOPIC])
+    }
+
     /// The staging topics of the pauses that a broker has seen.
-    pub(super) async fn pauses_at(&self, watch: &Watch, broker: BrokerId) -> Result<Vec<String>> {
-        let pauses = watch.call(self.admin(), broker, &Query::Paused.text()).await?;
+    pub(super) async fn pauses_at(&self, broker: BrokerId) -> Result<Vec<String>> {
+        let pauses = query::call(self.admin(), broker, &Query::Paused.text()).await?;
         pauses.map_or_else(
             || refuse(format!("broker {broker} runs Apache Kafka or an earlier release")),
             Ok,
@@ -250,15 +259,13 @@ impl Topic {
 
     /// A coordinator that has not seen the pause would let consumers start at old offsets.
     async fn is_paused_everywhere(&self, staging: &str) -> Result<()> {
-        let watch = Watch::start();
+        let mut wait = Wait::start();
         for node in self.admin().nodes().await? {
-            let mut pauses = self.pauses_at(&watch, node.id).await?;
-            if !pauses.iter().any(|it| it == staging) {
-                watch.changed(self.admin(), Some(node.id)).await;
-                pauses = self.pauses_at(&watch, node.id).await?;
-            }
-            if !pauses.iter().any(|it| it == staging) {
-                return Err(waiting_for(format!("broker {} to see the pause", node.id)));
+            while !self.pauses_at(node.id).await?.iter().any(|it| it == staging) {
+                if wait.waited() >= METADATA_WAIT {
+                    return Err(waiting_for(format!("broker {} to see the pause", node.id)));
+                }
+                wait.until_event(self.admin()).await;
             }
         }
         Ok(())

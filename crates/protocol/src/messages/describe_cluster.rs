@@ -23,10 +23,6 @@ pub struct DescribeClusterRequest {
     #[ignorable]
     #[long]
     pub kalda_query: String,
-    /// The checksum of a result that the client has, or 0. The node waits a while for another result.
-    #[tag(10001)]
-    #[ignorable]
-    pub kalda_known: i32,
 }
 
 /// The cluster and its nodes.

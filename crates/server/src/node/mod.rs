@@ -68,7 +68,7 @@ pub(crate) struct Node {
     /// The end of the committed metadata that it has received.
     received: AtomicI64,
     /// Changes with the metadata, and with the progress of work that a command may wait for.
-    events: Watched<()>,
+    events: Watched<u64>,
     /// When it last applied metadata, on the monotonic clock in milliseconds.
     published_ms: AtomicI64,
     epoch: AtomicI64,
@@ -123,13 +123,16 @@ impl Node {
         self.announce();
     }
 
-    /// Wakes the held calls, because their results may have changed.
+    /// Counts an event, so that the commands and services that wait for this node look again.
     pub(crate) fn announce(&self) {
-        self.events.replace(());
+        self.events.modify_if(|count| {
+            *count += 1;
+            true
+        });
     }
 
     /// Watches for [`Self::announce`].
-    pub(crate) fn events(&self) -> Watcher<()> {
+    pub(crate) fn events(&self) -> Watcher<u64> {
         self.events.subscribe()
     }
 

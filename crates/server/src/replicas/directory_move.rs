@@ -67,6 +67,7 @@ pub(crate) fn start(
     let run = move || {
         let moved = relocate(&moving, &this);
         moving.moves.end(&this);
+        moving.node.announce();
         let (from, to) = (partition.directory(), target.shown_path());
         match moved {
             Ok(true) => {

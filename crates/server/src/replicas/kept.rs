@@ -242,14 +242,8 @@ impl KeptLogs {
         let topics = image
             .kept_topics()
             .map(|(id, head)| (id.to_string(), (head, image.deleted_partitions(id))));
-        let (mut report, all) = (
-            Report {
-                metadata_end: image.end_offset.0,
-                topics: topics.collect(),
-                ..Report::default()
-            },
-            self.logs.lock().clone(),
-        );
+        let (mut report, all) =
+            (Report { topics: topics.collect(), ..Report::default() }, self.logs.lock().clone());
         for ((id, index), Kept { directory, path, offsets, is_doomed, .. }) in all {
             let is_whole = !is_doomed
                 && (offsets.end == 0 || file_bytes(&directory, &path) >= offsets.file_bytes);

@@ -1,52 +1,24 @@
 //! Passes each of Kalda's own calls to its handler. `authorization/calls.rs` has checked its right.
 
-use std::time::Duration;
-
 use kalda_extensions::builds::{Build, Builds};
+use kalda_extensions::calls::Call;
 use kalda_extensions::calls::losses::{Query, Reply};
 use kalda_extensions::calls::node::{NodeQuery, SlowDisk};
-use kalda_extensions::calls::{Call, checksum};
 use kalda_partitions::Claim;
 use kalda_protocol::ErrorCode;
-use tokio::time::{Instant, timeout_at};
 
 use super::dispatch::RequestContext;
 use super::metrics::{clients, topic_bytes};
-use super::{backup, changes, copies, jobs, keys, queues, registry, usage};
+use super::{backup, changes, copies, events, jobs, keys, queues, registry, usage};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::replicas::{losses, tier};
 
-/// The client's next requests on the connection wait behind a held call.
-const HOLD_MAX: Duration = Duration::from_millis(500);
-/// After so many events that have changed nothing, the call ends and the client pauses.
-const LOOKS_MAX: usize = 16;
-
 /// The result of the call with this text; empty for one of a later release.
-/// While the result has the `known` checksum, the call waits for the node's next event.
-pub(crate) async fn serve(
-    cx: &RequestContext,
-    text: &str,
-    known: i32,
-) -> Result<String, ErrorCode> {
+pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, ErrorCode> {
     let Some(call) = Call::parse(text) else { return Ok(String::new()) };
-    cx.broker.clients.metrics.on_call(call.name());
-    if known == 0 || !call.can_be_held() {
-        return respond(cx, call).await;
-    }
-    let (mut events, deadline) = (cx.broker.node.events(), Instant::now() + HOLD_MAX);
-    for _ in 0..LOOKS_MAX {
-        let result = Box::pin(respond(cx, call.clone())).await?;
-        let is_over = checksum(&result) != known || Instant::now() >= deadline;
-        if is_over || timeout_at(deadline, events.changed()).await.is_err() {
-            return Ok(result);
-        }
-    }
-    respond(cx, call).await
-}
-
-async fn respond(cx: &RequestContext, call: Call<'_>) -> Result<String, ErrorCode> {
     let broker = &cx.broker;
+    broker.clients.metrics.on_call(call.name());
     match call {
         Call::Registry(text) => Box::pin(registry::select(cx, text)).await,
         Call::Backup(query) => Box::pin(backup::select(cx, query)).await,
@@ -59,6 +31,7 @@ async fn respond(cx: &RequestContext, call: Call<'_>) -> Result<String, ErrorCod
         Call::Table(topic) => Ok(serde_json::json!(jobs::of_table(cx, topic)).to_string()),
         Call::Usage(topic) => Box::pin(usage::serve(cx, topic)).await,
         Call::Queue(query) => Box::pin(queues::serve(cx, query)).await,
+        Call::Events(query) => Ok(Box::pin(events::serve(cx, query)).await),
         Call::Life => Ok(serde_json::json!(broker.cluster.history.life(&broker.node)).to_string()),
         Call::Changes => Ok(serde_json::json!(changes::history(&broker.node)).to_string()),
         Call::Deleted => Ok(Box::pin(deleted(cx)).await),

@@ -12,6 +12,7 @@ pub(crate) mod console;
 pub(crate) mod controlled;
 mod copies;
 pub(crate) mod dispatch;
+mod events;
 pub(crate) mod gate;
 pub(crate) mod handlers;
 mod holds;

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use kalda_client::Properties;
-use kalda_inspect::polling::Polling;
-use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, test_kill_process};
+use tokio::time::Instant;
 
 use crate::call::Call;
-use crate::connect::block_on;
 use crate::failure::{Failure, Outcome};
 use crate::options::{Arg, CommandLine, Grammar, Parsed, Show, name_of};
 use crate::output::print_line;
@@ -36,6 +36,7 @@ const GRAMMAR: Grammar = Grammar {
 
 /// The time between two messages that the tool still waits.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
+const PAUSE_MAX: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
 /// A running node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -74,12 +75,7 @@ pub fn run(call: &Call) -> Outcome {
             )));
         }
     }
-    block_on(async {
-        for process in &chosen {
-            wait_for_end(process.pid).await?;
-        }
-        Ok(())
-    })
+    chosen.iter().try_for_each(|process| wait_for_end(process.pid))
 }
 
 /// A node keeps the lock file of each log directory open, wherever its settings have come from.
@@ -102,16 +98,18 @@ fn signal() -> Outcome<Signal> {
     }
 }
 
-async fn wait_for_end(pid: i32) -> Outcome {
+fn wait_for_end(pid: i32) -> Outcome {
     let Some(raw) = Pid::from_raw(pid) else { return Ok(()) };
-    // Only a parent process gets notified.
-    let (polling, mut report_at) = (Polling::start(), REPORT_EVERY);
+    // The descriptor becomes readable at the end of the process. Linux has it from 5.3 on.
+    let end = pidfd_open(raw, PidfdFlags::empty());
+    let mut watched = Vec::from_iter(end.iter().map(|fd| PollFd::new(fd, PollFlags::IN)));
+    let (began, mut report_at) = (Instant::now(), REPORT_EVERY);
     while test_kill_process(raw).is_ok() && !is_zombie(pid) {
-        if polling.waited() >= report_at {
+        if began.elapsed() >= report_at {
             report_at += REPORT_EVERY;
             print_line(&format!("Waiting for process {pid} to stop..."))?;
         }
-        polling.pause().await;
+        let _interrupted = poll(&mut watched, Some(&PAUSE_MAX));
     }
     Ok(())
 }

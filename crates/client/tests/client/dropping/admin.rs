@@ -61,7 +61,6 @@ async fn calls_of_an_admin() {
             allowed_operations(ResourceKind::Topic, "t"),
             endpoints(false),
             query_kalda(node, "alerts"),
-            watch_kalda(node, "alerts", 1),
             unregister_broker(OTHER),
             unregister_controller(OTHER),
             describe_client_quotas(&[]),

@@ -176,10 +176,8 @@ async fn a_mirror_erases_what_the_source_has_erased_while_it_was_down() {
     erase_key(&pair.source, b"cleo").await;
     pair.start().await.unwrap();
     pair.reaches("t", 3).await;
-    let watch = kalda_moves::query::Watch::start();
-    let followers = async |source: &Admin| {
-        erase::mirrors(source, &watch, "t").await.unwrap().unwrap().1.followers
-    };
+    let followers =
+        async |source: &Admin| erase::mirrors(source, "t").await.unwrap().unwrap().followers;
     until(async || followers(&pair.source.admin).await.len() == 1).await;
     let before = followers(&pair.source.admin).await[0].sequence;
 

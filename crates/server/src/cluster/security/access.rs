@@ -194,9 +194,14 @@ impl AccessControl {
     /// Whether a client may describe a topic now. The audit log gets nothing, because this is no
     /// request.
     pub(crate) fn shows_topic(&self, caller: &Caller, topic: &str) -> bool {
+        self.shows(caller, ResourceKind::Topic, topic)
+    }
+
+    /// The same for any resource.
+    pub(crate) fn shows(&self, caller: &Caller, kind: ResourceKind, name: &str) -> bool {
         let Some(rules) = &self.authorizer else { return true };
         let rules = rules.read().clone();
-        rules.authorize(caller, Operation::Describe, ResourceKind::Topic, topic).is_allowed
+        rules.authorize(caller, Operation::Describe, kind, name).is_allowed
     }
 
     /// Whether this principal may do everything without an ACL.

@@ -23,7 +23,7 @@ use crate::replicas::Replicas;
 
 /// The number of partitions to look at before other tasks get a turn.
 const PARTITIONS_PER_TURN: usize = 64;
-/// Elections come in bursts, and one early round serves them all.
+/// The shortest time between two rounds. Elections come in bursts, and the next round serves them all.
 const GATHER: Duration = Duration::from_millis(500);
 
 impl Tier {
@@ -80,10 +80,11 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
         describe::start(tier);
         recover::start(tier);
         diskless::start_care(&replicas, tier);
+        let earliest = tokio::time::Instant::now() + GATHER.min(tier.settings.interval);
         tokio::select! {
             biased;
             () = tier.node.stopping() => return,
-            () = tier.due.notified() => tokio::time::sleep(GATHER.min(tier.settings.interval)).await,
+            () = tier.due.notified() => tokio::time::sleep_until(earliest).await,
             () = tokio::time::sleep(tier.settings.interval) => {}
         }
     }

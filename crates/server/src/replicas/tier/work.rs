@@ -200,7 +200,7 @@ impl Tier {
         let running = spawn_local(work(Arc::clone(self)));
         spawn_local(async move {
             let outcome = running.await;
-            // A held call would start a failed job again at once.
+            // A command that waits would start a failed job again at once.
             let has_advanced = matches!(outcome, Ok(Ok(())));
             match outcome {
                 Ok(Ok(()) | Err(TierError::Replica(_))) => tier.ledger.forget_error(job),

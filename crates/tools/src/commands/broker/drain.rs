@@ -9,7 +9,7 @@ use kalda_client::admin::{
     QuorumReplica, ResourceType,
 };
 use kalda_extensions::settings::DECOMMISSIONED;
-use kalda_inspect::polling::Polling;
+use kalda_inspect::wait::Wait;
 use kalda_model::{BrokerId, TopicPartition};
 use kalda_protocol::ErrorCode;
 
@@ -219,7 +219,7 @@ impl Work {
 
     /// The orders for the replicas that the partitions have when their current moves are complete.
     async fn first_orders(&self, targets: &[Receiver]) -> Outcome<Orders> {
-        let polling = Polling::start();
+        let mut wait = Wait::start();
         loop {
             let (moving, mut all) = (self.admin.reassignments().await?, self.look().await?);
             for it in &mut all {
@@ -228,7 +228,7 @@ impl Work {
             }
             match self.away(&all, targets) {
                 // A move that began between the two requests looks like one more replica.
-                Err(_) if polling.waited() < CONTRADICTION_MAX => polling.pause().await,
+                Err(_) if wait.waited() < CONTRADICTION_MAX => wait.until_event(&self.admin).await,
                 orders => return orders,
             }
         }
@@ -247,7 +247,7 @@ impl Work {
     async fn move_leaders(&self) -> Outcome {
         let id = self.broker;
         let mut before = None;
-        let (mut polling, mut report_at) = (Polling::start(), REPORT_EVERY);
+        let (mut wait, mut report_at) = (Wait::start(), REPORT_EVERY);
         loop {
             let (led, stuck) = led_by(&self.look().await?, id);
             if led.is_empty() {
@@ -255,15 +255,16 @@ impl Work {
             }
             if before != Some(led.len()) {
                 self.say(&format!("Broker {id}: {} partitions left to move", led.len()))?;
-                (polling, report_at) = (Polling::start(), REPORT_EVERY);
+                wait.restart();
+                report_at = REPORT_EVERY;
             }
             before = Some(led.len());
-            if polling.waited() >= report_at {
+            if wait.waited() >= report_at {
                 report_at += REPORT_EVERY;
                 self.say(&format!("Broker {id}: waiting for {} partitions", led.len()))?;
             }
             self.elect(&led[..led.len().min(self.batch)]).await?;
-            polling.pause().await;
+            wait.until_event(&self.admin).await;
         }
     }
 
@@ -312,7 +313,7 @@ impl Work {
     async fn move_replicas(&self, targets: &[Receiver]) -> Outcome {
         let id = self.broker;
         let mut before = None;
-        let (mut polling, mut report_at) = (Polling::start(), REPORT_EVERY);
+        let (mut wait, mut report_at) = (Wait::start(), REPORT_EVERY);
         loop {
             let moving = self.admin.reassignments().await?;
             let all = self.look().await?;
@@ -322,10 +323,11 @@ impl Work {
             }
             if before != Some(left) {
                 self.say(&format!("Broker {id}: {left} replicas left to move"))?;
-                (polling, report_at) = (Polling::start(), REPORT_EVERY);
+                wait.restart();
+                report_at = REPORT_EVERY;
             }
             before = Some(left);
-            if polling.waited() >= report_at {
+            if wait.waited() >= report_at {
                 report_at += REPORT_EVERY;
                 self.say(&format!("Broker {id}: waiting for {left} replicas"))?;
             }
@@ -335,7 +337,7 @@ impl Work {
             let orders = match self.away(&at_rest, targets) {
                 // The reassignments and the replicas come from two requests. Between them a move
                 // may have ended, so that the partition seems to have too many replicas.
-                Err(_) if polling.waited() < REPORT_EVERY => Orders::new(),
+                Err(_) if wait.waited() < REPORT_EVERY => Orders::new(),
                 orders => orders?,
             };
             let room = self.batch.saturating_sub(leaving);
@@ -343,7 +345,7 @@ impl Work {
             if !moves.is_empty() {
                 self.reassign(moves).await?;
             }
-            polling.pause().await;
+            wait.until_event(&self.admin).await;
         }
     }
 }

@@ -8,14 +8,13 @@ use kalda_client::admin::{Operation, ResourceKind};
 use kalda_inspect::keys::{Key, Meaning};
 use kalda_inspect::reader::Selection;
 use kalda_inspect::schemas::Schemas;
-use tokio::time::{Instant, sleep};
+use kalda_inspect::wait::Wait;
 
 use super::erase_read::read;
 use crate::failure::{Failure, Outcome};
 
 /// The registry may need a new leader, or a broker that is down may not be fenced yet.
 const REGISTRY_WAIT: Duration = Duration::from_secs(15);
-const PAUSE: Duration = Duration::from_millis(500);
 
 /// The spellings of a key in one topic.
 #[derive(Default)]
@@ -33,7 +32,7 @@ pub(super) async fn of(
     (topic, partition): (&str, Option<i32>),
     key: Key<'_>,
 ) -> Outcome<Spelled> {
-    let (mut meaning, mut doubts) = (meaning(schemas, topic, key).await?, Vec::new());
+    let (mut meaning, mut doubts) = (meaning(client, schemas, topic, key).await?, Vec::new());
     // Without records to say which of the usual spellings the topic has, the erasure takes all.
     let mut unseen = Vec::new();
     if let Some(name) = meaning.reused_name() {
@@ -63,13 +62,22 @@ pub(super) async fn of(
     Ok(Spelled { keys, doubts })
 }
 
-async fn meaning(schemas: &Schemas, topic: &str, key: Key<'_>) -> Outcome<Meaning> {
-    let end = Instant::now() + REGISTRY_WAIT;
+async fn meaning(
+    client: &Client,
+    schemas: &Schemas,
+    topic: &str,
+    key: Key<'_>,
+) -> Outcome<Meaning> {
+    let (admin, mut wait) = (client.admin(), Wait::start());
     loop {
         match Meaning::of(schemas, topic, key).await {
             Ok(meaning) => return Ok(meaning),
-            Err(error) if error.status() >= 500 && !schemas.is_remote() && Instant::now() < end => {
-                sleep(PAUSE).await
+            Err(error)
+                if error.status() >= 500
+                    && !schemas.is_remote()
+                    && wait.waited() < REGISTRY_WAIT =>
+            {
+                wait.until_event(&admin).await
             }
             Err(error) => {
                 return Err(Failure::Message(format!(

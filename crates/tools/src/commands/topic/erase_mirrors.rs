@@ -1,8 +1,8 @@
 //! Waits until the mirrors of a topic have erased their copies.
 
 use kalda_client::Admin;
+use kalda_inspect::wait::Wait;
 use kalda_moves::erase::{self, Follower, Mirrors, Order};
-use kalda_moves::query::Watch;
 
 use super::erase::Limit;
 use super::erasure::Erasure;
@@ -25,9 +25,9 @@ pub(super) async fn follow(
     erasure: &Erasure,
     limit: Limit<'_>,
 ) -> Outcome<Followed> {
-    let (mut waiting, watch) = (limit.wait_for(erasure.orders[0].id), Watch::start());
+    let (mut waiting, mut wait) = (limit.wait_for(erasure.orders[0].id), Wait::start());
     loop {
-        let (broker, mirrors) = erase::mirrors(admin, &watch, &erasure.topic).await?.unzip();
+        let mirrors = erase::mirrors(admin, &erasure.topic).await?;
         let followed = Followed::of(mirrors.unwrap_or_default(), &erasure.orders);
         if followed.pending.is_empty() {
             return Ok(followed);
@@ -35,7 +35,7 @@ pub(super) async fn follow(
         waiting.go_on(followed.pending.iter().map(|copier| {
             format!("{copier}: see `kalda mirror status` in its target. If that cluster is gone, run `kalda jobs --release {copier}`")
         }))?;
-        watch.changed(admin, broker).await;
+        wait.until_event(admin).await;
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kalda_client::Admin;
-use kalda_inspect::polling::Polling;
+use kalda_inspect::wait::Wait;
 use kalda_model::{BrokerId, TopicPartition};
 use kalda_protocol::ErrorCode;
 
@@ -119,7 +119,7 @@ pub(super) async fn start_moves(
     mut pending: BTreeMap<Replica, String>,
 ) -> Outcome {
     let timeout = parsed.number::<u64>("timeout")?.unwrap_or(TIMEOUT_MS);
-    let polling = Polling::start();
+    let mut wait = Wait::start();
     while !pending.is_empty() {
         for replica in accepted(admin, &pending).await? {
             let dir = pending.remove(&replica).unwrap_or_default();
@@ -131,14 +131,14 @@ pub(super) async fn start_moves(
         if pending.is_empty() {
             break;
         }
-        if polling.waited() >= Duration::from_millis(timeout) {
+        if wait.waited() >= Duration::from_millis(timeout) {
             return Err(Failure::Message(format!(
                 "Timed out before log directory move{} could be started for: {}",
                 s(pending.len()),
                 joined(pending.keys(), ",")
             )));
         }
-        polling.pause().await;
+        wait.until_event(admin).await;
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use kalda_client::admin::{FactorChange, Reassignment, TopicRef};
 use kalda_client::{Admin, Error};
-use kalda_inspect::polling::Polling;
+use kalda_inspect::wait::Wait;
 use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
 use serde_json::json;
@@ -251,15 +251,15 @@ pub(crate) async fn settled(
     let moving = admin.reassignments().await?;
     let mut current = existing_replicas(admin, plan).await?;
     // The controller may have completed a move that the queried broker does not know yet.
-    let polling = Polling::start();
-    while polling.waited() < VERIFY_WAIT {
+    let mut wait = Wait::start();
+    while wait.waited() < VERIFY_WAIT {
         let is_as_planned = |Assignment { partition, replicas, .. }: &Assignment| {
             moving.contains_key(partition) || current.get(partition) == Some(replicas)
         };
         if plan.assignments.iter().all(is_as_planned) {
             break;
         }
-        polling.pause().await;
+        wait.until_event(admin).await;
         current = existing_replicas(admin, plan).await?;
     }
     Ok((moving, current))
