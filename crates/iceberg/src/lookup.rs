@@ -378,7 +378,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_key_whose_version_brings_a_default_during_a_turn_waits_for_the_next() {
-        let broker = kalda_testing::Broker::start().await;
+        let broker =
+            kalda_testing::Broker::start_with(&[("schema.registry.listener", "127.0.0.1:0")]).await;
         let registry = || Schemas::of_cluster(broker.client().build().unwrap());
         let record = async |more: &str| {
             let schema = format!(

@@ -12,6 +12,7 @@ pub mod keys;
 pub mod lag;
 pub mod partitions;
 pub mod polling;
+pub mod producers;
 pub mod queue;
 pub mod reader;
 pub mod remote;

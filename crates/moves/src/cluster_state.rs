@@ -266,7 +266,7 @@ impl ClusterState {
                 kalda_restored: some.to_vec(),
                 ..Default::default()
             };
-            Retries::default().repeat(|| send_credentials(admin, &request)).await?;
+            Retries::in_cluster(admin).repeat(|| send_credentials(admin, &request)).await?;
         }
         Ok(())
     }

@@ -338,7 +338,7 @@ async fn send(admin: &Admin, step: DeletedTopicStep) -> Result<()> {
             _ => Ok(check(result.error_code, result.error_message)?),
         }
     };
-    Retries::default().repeat(once).await
+    Retries::in_cluster(admin).repeat(once).await
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kalda_client::admin::TopicDescription;
+use kalda_client::admin::{ProducerState, TopicDescription};
 use kalda_client::{Admin, BrokerId, Connection, OffsetSpec, TopicPartition, Uuid};
 use kalda_protocol::messages::fetch::PartitionData;
 use parking_lot::Mutex;
@@ -63,7 +63,7 @@ impl Leaders {
         topics: &[&TopicDescription],
         spec: OffsetSpec,
     ) -> Result<Offsets> {
-        let mut retries = Retries::default();
+        let mut retries = Retries::in_cluster(&self.admin);
         loop {
             let existing = topics.iter().filter(|topic| self.exists(topic.id));
             let wanted = existing.flat_map(|topic| {
@@ -92,6 +92,15 @@ impl Leaders {
         }
         Ok(offsets)
     }
+}
+
+/// The producers of each partition.
+pub(crate) async fn producers(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+) -> Result<BTreeMap<TopicPartition, Vec<ProducerState>>> {
+    let described = kalda_inspect::producers::at_leaders(admin, partitions).await;
+    described.map_err(|(partition, error)| Error::about(partition)(error))
 }
 
 /// A connection to a broker that runs. Each call may choose another one.

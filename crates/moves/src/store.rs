@@ -80,7 +80,8 @@ pub async fn run(
     seen: Seen<'_>,
 ) -> Result<Vec<Finding>> {
     // The task of an interrupted command goes on without it.
-    let (begin, mut retries) = (Query::Begin(task), Retries::reporting("the broker's last task"));
+    let (begin, mut retries) =
+        (Query::Begin(task), Retries::reporting("the broker's last task").until_event(admin));
     let id = loop {
         match ask(admin, broker, &begin).await? {
             Reply::Begun(id) => break id,

@@ -110,7 +110,7 @@ pub async fn prepare(
         let all = admin.list_offsets(&latest).await?.into_iter();
         all.map(|(at, listed)| Ok((listed.map_err(Error::about(&at))?, at))).collect::<Result<_>>()
     };
-    let ends: Vec<_> = Retries::new(LEADER_WAIT).repeat(list).await?;
+    let ends: Vec<_> = Retries::new(LEADER_WAIT).until_event(admin).repeat(list).await?;
     let mut bounds = BTreeMap::new();
     for (listed, at) in ends {
         let mut end = listed.offset.map_or(0, |offset| offset.0);

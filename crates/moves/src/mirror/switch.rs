@@ -137,7 +137,10 @@ pub async fn switch_with(
     }
     let hanging = save_hanging(target, &here, scope, hanging).await?;
     let names = Vec::from_iter(topics.iter().map(|it| it.name.as_str()));
-    match Retries::default().repeat(|| epochs::raise(source, target, &names, Above::Both)).await {
+    match Retries::in_cluster(target)
+        .repeat(|| epochs::raise(source, target, &names, Above::Both))
+        .await
+    {
         Err(Error::Refused(why)) => notes(format!("Clients must start again, because {why}.")),
         raised => raised?,
     }
@@ -273,7 +276,7 @@ async fn close(target: &Admin, scope: &Scope) -> Result<Closed> {
     let here = TargetTopics::read(target).await?;
     let topics = chosen(&here, scope);
     set_state(target, &here, &topics, SWITCHING).await?;
-    let ends = Retries::default().repeat(|| final_ends(target, &topics)).await?;
+    let ends = Retries::in_cluster(target).repeat(|| final_ends(target, &topics)).await?;
     Ok(Closed { here, ends, hanging: Offsets::new() })
 }
 

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::findings::{self, Finding};
 use super::{Clusters, requests};
 use crate::error::waiting_for;
-use crate::leaders::Offsets;
+use crate::leaders::{self, Offsets};
 use crate::retries::Retries;
 use crate::{Error, Result};
 
@@ -36,20 +36,19 @@ impl Transactions {
         partitions: &Offsets,
         quiet: Duration,
     ) -> bool {
-        let mut states = Vec::new();
-        for partition in partitions.keys() {
-            let described = target.describe_producers(partition, None).await.ok();
-            let idle = described.filter(|all| all.iter().all(|it| it.current_txn_start_offset < 0));
-            let Some(producers) = idle else {
-                self.seen = None;
-                return false;
-            };
-            // Only a marker gives a producer the epoch of a coordinator.
-            let transactional = producers.iter().filter(|it| it.coordinator_epoch >= 0);
-            states.extend(
-                transactional.map(|it| (it.producer_id, it.producer_epoch, it.last_sequence)),
-            );
-        }
+        let described =
+            leaders::producers(target, &Vec::from_iter(partitions.keys().cloned())).await.ok();
+        let all = described.map(|all| Vec::from_iter(all.into_values().flatten()));
+        let Some(idle) = all.filter(|all| all.iter().all(|it| it.current_txn_start_offset < 0))
+        else {
+            self.seen = None;
+            return false;
+        };
+        // Only a marker gives a producer the epoch of a coordinator.
+        let transactional = idle.iter().filter(|it| it.coordinator_epoch >= 0);
+        let mut states = Vec::from_iter(
+            transactional.map(|it| (it.producer_id, it.producer_epoch, it.last_sequence)),
+        );
         states.sort_unstable();
         self.seen.take_if(|(seen, _)| *seen != states);
         self.seen.get_or_insert_with(|| (states, Instant::now())).1.elapsed() >= quiet
@@ -62,8 +61,10 @@ pub(super) async fn split_transactions(
     partitions: &Offsets,
 ) -> Result<Vec<String>> {
     let mut by_producer = BTreeMap::<i64, Vec<_>>::new();
-    for (partition, _) in partitions.iter().filter(|(_, end)| **end > 0) {
-        for state in target.describe_producers(partition, None).await? {
+    let written = partitions.iter().filter(|(_, end)| **end > 0).map(|(name, _)| name.clone());
+    let described = leaders::producers(target, &Vec::from_iter(written)).await?;
+    for (partition, states) in &described {
+        for state in states {
             by_producer
                 .entry(ProducerId(state.producer_id).own().0)
                 .or_default()
@@ -124,10 +125,11 @@ pub(super) async fn open_transactions(
 ) -> Result<Vec<OpenTransaction>> {
     let partitions = Vec::from_iter(partitions.iter().filter(|(_, end)| **end > 0));
     let names = Vec::from_iter(partitions.iter().map(|(name, _)| (*name).clone()));
-    let mut forgotten = Retries::default().repeat(|| open_below_start(target, &names)).await?;
-    let mut open = Vec::new();
+    let mut forgotten =
+        Retries::in_cluster(target).repeat(|| open_below_start(target, &names)).await?;
+    let (mut described, mut open) = (leaders::producers(target, &names).await?, Vec::new());
     for (partition, &end) in partitions {
-        let mut producers = target.describe_producers(partition, None).await?;
+        let mut producers = described.remove(partition).unwrap_or_default();
         let known = producers.len();
         for other in forgotten.remove(partition).unwrap_or_default() {
             if producers.iter().all(|it| it.producer_id != other.producer_id) {
@@ -205,7 +207,7 @@ pub(super) async fn abort_hanging(target: &Admin, topic: &str, finding: Finding)
     let name = TopicPartition::new(topic, finding.partition);
     let ends = Offsets::from([(name.clone(), finding.offset)]);
     let mut hanging = open_transactions(target, &ends).await?;
-    let (count, mut retries) = (hanging.len(), Retries::default());
+    let (count, mut retries) = (hanging.len(), Retries::in_cluster(target));
     while !hanging.is_empty() {
         for open in &hanging {
             open.end(target).await?;

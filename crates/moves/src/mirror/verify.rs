@@ -1,12 +1,13 @@
 //! Reads both clusters and compares them, while the mirror goes on.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kalda_client::OffsetSpec::{Earliest, Latest};
 use kalda_client::admin::TopicDescription;
-use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
+use kalda_client::{Admin, ErrorCode, TopicPartition};
 
 use super::access::Access;
 use super::compacted::Removed;
@@ -82,9 +83,12 @@ pub async fn verify(
         let settings = &here.settings[&copy.name];
         let lag_ms = settings.number("min.compaction.lag.ms").unwrap_or(0);
         let compaction_lag_ms = settings.is_compacted().then_some(lag_ms);
-        for name in partitions(copy).take(original.partitions.len()) {
+        let names = Vec::from_iter(partitions(copy).take(original.partitions.len()));
+        // After a failure, each partition asks for itself, and names its problem.
+        let mut all = ranges(clusters, &names).await.unwrap_or_default();
+        for name in names {
             let pair = Pair { clusters, name: &name, original, copy, compaction_lag_ms };
-            match pair.compare(plan.producer_ids, &mut compared).await {
+            match pair.compare(all.remove(&name), plan.producer_ids, &mut compared).await {
                 Ok(end) => drop(ends.insert(name, end)),
                 Err(error) => problems.push(Problem::general(format!("{name}: {error}"))),
             }
@@ -120,6 +124,29 @@ pub async fn verify(
     Ok(compared)
 }
 
+/// The offsets of a partition in the target, and in the source.
+struct Ranges {
+    here: Range<i64>,
+    there: Range<i64>,
+}
+
+/// Leaves out the partitions that have no leader or another error.
+async fn ranges(
+    clusters: Clusters<'_>,
+    names: &[TopicPartition],
+) -> Result<BTreeMap<TopicPartition, Ranges>> {
+    let list = |admin, spec| requests::offsets(admin, names.to_vec(), spec);
+    // The target comes first, so that it cannot be ahead of a source that only grows.
+    let here = (list(clusters.target, Earliest).await?, list(clusters.target, Latest).await?);
+    let there = (list(clusters.source, Earliest).await?, list(clusters.source, Latest).await?);
+    let both = names.iter().filter_map(|name| {
+        let range =
+            |(starts, ends): &(Offsets, Offsets)| Some(*starts.get(name)?..*ends.get(name)?);
+        Some((name.clone(), Ranges { here: range(&here)?, there: range(&there)? }))
+    });
+    Ok(both.collect())
+}
+
 /// One partition in both clusters.
 pub(super) struct Pair<'a> {
     pub(super) clusters: Clusters<'a>,
@@ -135,7 +162,7 @@ impl Pair<'_> {
     pub(super) async fn lasting_difference(&self, ids: ProducerIds) -> Result<Option<String>> {
         let mut last = None;
         for _ in 0..ATTEMPTS_MAX {
-            match self.compare(ids, &mut Compared::default()).await {
+            match self.compare(None, ids, &mut Compared::default()).await {
                 Err(Error::Refused(found)) if last.as_ref() == Some(&found) => break,
                 Err(Error::Refused(found)) => last = Some(found),
                 compared => return compared.map(|_| None),
@@ -145,23 +172,34 @@ impl Pair<'_> {
     }
 
     /// Returns the end offset of the source. Begins again if retention overtakes the comparison.
-    async fn compare(&self, ids: ProducerIds, compared: &mut Compared) -> Result<i64> {
+    async fn compare(
+        &self,
+        mut known: Option<Ranges>,
+        ids: ProducerIds,
+        compared: &mut Compared,
+    ) -> Result<i64> {
         let before = compared.clone();
         for _ in 1..ATTEMPTS_MAX {
-            match self.compare_once(ids, compared).await {
+            match self.compare_once(known.take(), ids, compared).await {
                 Err(Error::Cluster(error)) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
                     compared.clone_from(&before);
                 }
                 outcome => return outcome,
             }
         }
-        self.compare_once(ids, compared).await
+        self.compare_once(None, ids, compared).await
     }
 
-    async fn compare_once(&self, ids: ProducerIds, compared: &mut Compared) -> Result<i64> {
-        // The target comes first, so that it cannot be ahead of a source that only grows.
-        let here = self.range(self.clusters.target).await?;
-        let there = self.range(self.clusters.source).await?;
+    async fn compare_once(
+        &self,
+        known: Option<Ranges>,
+        ids: ProducerIds,
+        compared: &mut Compared,
+    ) -> Result<i64> {
+        let Ranges { here, there } = match known {
+            Some(known) => known,
+            None => self.ranges().await?,
+        };
         if here.end > there.end {
             return refuse(format!("it ends at {}, and in the source at {}", here.end, there.end));
         }
@@ -218,7 +256,7 @@ impl Pair<'_> {
         mut source: Reader<'_>,
         from: i64,
     ) -> Result<()> {
-        source.unread = from..self.range(self.clusters.source).await?.end;
+        source.unread = from..self.ranges().await?.there.end;
         while let Some(batch) = source.peek().await? {
             removed.on_newer(&view(&batch)).map_err(Error::Refused)?;
             source.read.pop_front();
@@ -226,12 +264,9 @@ impl Pair<'_> {
         removed.unexplained().map_or(Ok(()), refuse)
     }
 
-    async fn range(&self, admin: &Admin) -> Result<Range<i64>> {
-        let list = async |spec| {
-            let listed = requests::offsets(admin, [self.name.clone()], spec).await?;
-            listed.into_values().next().ok_or_else(|| waiting_for("its leader"))
-        };
-        Ok(list(OffsetSpec::Earliest).await?..list(OffsetSpec::Latest).await?)
+    async fn ranges(&self) -> Result<Ranges> {
+        let mut all = ranges(self.clusters, std::slice::from_ref(self.name)).await?;
+        all.remove(self.name).ok_or_else(|| waiting_for("its leader"))
     }
 }
 

@@ -55,7 +55,7 @@ pub(super) async fn check_topics(
         ..Default::default()
     };
     let ask = || async { Ok::<_, Error>(any_broker(admin).await?.call(&request).await?) };
-    for topic in Retries::default().repeat(ask).await?.topics {
+    for topic in Retries::in_cluster(admin).repeat(ask).await?.topics {
         let name = topic.name.unwrap_or_default();
         let is_allowed = |it: &Operation| topic.topic_authorized_operations & (1 << it.code()) != 0;
         demand(&format!("the topic {name}"), needed.get(&*name).map_or(&[], |it| it), is_allowed)?;

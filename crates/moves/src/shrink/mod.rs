@@ -328,7 +328,8 @@ impl Work<'_> {
             }
             let mut look = self.look(merge, &ends).await?;
             look.obstacles.extend(producers.open);
-            let consumers = Retries::default().repeat(|| self.topic.consumers()).await?;
+            let consumers =
+                Retries::in_cluster(self.topic.admin()).repeat(|| self.topic.consumers()).await?;
             is_fetched |= consumers.is_fetched;
             look.obstacles.extend(self.slow_committer(merge, &look.groups).filter(|_| is_fetched));
             let stopped = Vec::from_iter(look.groups.iter().filter(|it| !it.has_members));
@@ -444,7 +445,7 @@ async fn await_served(old: &Topic, shrunk: &Shrunk) -> Result<()> {
             Ok(new)
         }
     };
-    Retries::default().repeat(find).await?.offsets(Latest).await?;
+    Retries::in_cluster(old.admin()).repeat(find).await?.offsets(Latest).await?;
     for group in &shrunk.groups {
         old.admin().list_group_offsets(&group.id).await?;
     }

@@ -11,14 +11,14 @@ use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
 use kalda_inspect::wait::Wait;
 use kalda_protocol::messages::write_txn_markers::{ImportPartition, WriteTxnMarkersRequest};
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::route::Positions;
 use super::source::{Grain, Source};
 use crate::error::{check, refuse, waiting_for};
 use crate::hold::Needs;
 use crate::import::{REQUEST_PARTITIONS, empty_batch};
-use crate::leaders::Leaders;
+use crate::leaders::{self, Leaders};
 use crate::manifest::OFFSETS_TOPIC;
 use crate::query::{self, Consumers, Query};
 use crate::retries::Retries;
@@ -29,10 +29,6 @@ const BUFFER_BYTES: usize = 64 * 1024 * 1024;
 /// A consumer that assigns its partitions itself is no member, and shows only by its commits. This is a
 /// little more than the default of `auto.commit.interval.ms`.
 const COMMIT_WAIT: Duration = Duration::from_secs(6);
-/// How long a broker may take to apply the metadata before the shrink begins the attempt again.
-const METADATA_WAIT: Duration = Duration::from_secs(1);
-/// After this time, another broker may have become the leader.
-const LEADER_WAIT: Duration = Duration::from_secs(1);
 
 pub(super) struct Topic {
     pub(super) leaders: Arc<Leaders>,
@@ -202,20 +198,8 @@ impl Topic {
 
     pub(super) async fn producers(&self) -> Result<Producers> {
         let mut all = Producers { by_partition: Vec::new(), open: Vec::new() };
-        let mut described = BTreeMap::new();
-        for (leader, some) in self.by_leader(0..self.count()) {
-            let Some(leader) = leader else { continue };
-            let names = Vec::from_iter(some.into_iter().map(|at| self.partition(at)));
-            let call = self.admin().describe_producers_at(leader, &names);
-            described.extend(timeout(LEADER_WAIT, call).await.into_iter().flatten().flatten());
-        }
-        for name in (0..self.count()).map(|at| self.partition(at)) {
-            // This call finds a new leader, or reports the error.
-            let known = match described.remove(&name) {
-                Some(Ok(known)) => Ok(known),
-                _ => self.admin().describe_producers(&name, None).await,
-            };
-            let known = known.map_err(Error::about(&name))?;
+        let names = Vec::from_iter((0..self.count()).map(|at| self.partition(at)));
+        for (name, known) in leaders::producers(self.admin(), &names).await? {
             let open = known.iter().find(|it| it.current_txn_start_offset >= 0);
             all.open.extend(open.map(|it| {
                 format!("{name} has a transaction in progress, of producer {}", it.producer_id)
@@ -230,17 +214,17 @@ impl Topic {
     pub(super) async fn leave_offset_zero(&self, ends: &Positions) -> Result<()> {
         let empty = Vec::from_iter((0..ends.len()).filter(|at| ends[*at] == 0));
         let import = ImportPartition { records: empty_batch(0), ..ImportPartition::default() };
-        Retries::default().repeat(|| self.import(&empty, &import)).await.map(drop)
+        Retries::in_cluster(self.admin()).repeat(|| self.import(&empty, &import)).await.map(drop)
     }
 
     /// The committed ends of the logs, once all brokers have seen the pause.
     pub(super) async fn final_ends(&self, staging: &str) -> Result<Positions> {
-        Retries::default().repeat(|| self.is_paused_everywhere(staging)).await?;
+        Retries::in_cluster(self.admin()).repeat(|| self.is_paused_everywhere(staging)).await?;
         // A leader refuses this while producers may write.
         let look =
             ImportPartition { log_end_offset: -1, is_mirrored: true, ..ImportPartition::default() };
         let all = Vec::from_iter(0..self.count());
-        Retries::default().repeat(|| self.import(&all, &look)).await
+        Retries::in_cluster(self.admin()).repeat(|| self.import(&all, &look)).await
     }
 
     /// A wait for the producers and the groups of the topic.
@@ -259,13 +243,9 @@ impl Topic {
 
     /// A coordinator that has not seen the pause would let consumers start at old offsets.
     async fn is_paused_everywhere(&self, staging: &str) -> Result<()> {
-        let mut wait = Wait::start();
         for node in self.admin().nodes().await? {
-            while !self.pauses_at(node.id).await?.iter().any(|it| it == staging) {
-                if wait.waited() >= METADATA_WAIT {
-                    return Err(waiting_for(format!("broker {} to see the pause", node.id)));
-                }
-                wait.until_event(self.admin()).await;
+            if !self.pauses_at(node.id).await?.iter().any(|it| it == staging) {
+                return Err(waiting_for(format!("broker {} to see the pause", node.id)));
             }
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use kalda_client::Admin;
 use kalda_client::admin::TopicRef;
+use kalda_inspect::producers;
 use kalda_inspect::transactions::{OPEN_MS_MAX, Open, is_known, older_than};
 use kalda_model::{BrokerId, TopicPartition};
 
@@ -88,12 +89,18 @@ async fn open(
     broker: Option<BrokerId>,
     allowed_ms: i64,
 ) -> Outcome<Vec<Open>> {
+    let failure = |(partition, error)| {
+        failed(&format!("Failed to describe producers for partition {partition}"), &error)
+    };
+    let at_leaders = if broker.is_none() { partitions } else { &[] };
+    let mut described = producers::at_leaders(admin, at_leaders).await.map_err(failure)?;
     let mut found = Vec::new();
     for partition in partitions {
-        let states = admin.describe_producers(partition, broker).await.map_err(|error| {
-            let what = format!("Failed to describe producers for partition {partition}");
-            failed(&what, &error)
-        })?;
+        let states = match described.remove(partition) {
+            Some(states) => Ok(states),
+            None => admin.describe_producers(partition, broker).await,
+        };
+        let states = states.map_err(|error| failure((partition.clone(), error)))?;
         found.extend(older_than(now_ms() - allowed_ms, partition, states));
     }
     Ok(found)
