@@ -63,6 +63,46 @@ async fn a_dead_letter_is_sent_back_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_redrive_ends_with_the_last_letter_and_not_after_a_time() {
+    let shell = Shell::start(&[("share.coordinator.state.topic.num.partitions", "1")]).await;
+    shell.ok("topic create orders dlq.orders");
+    assert_eq!(shell.call("produce orders", "gone\nkept\nerased\n").0, 0);
+    let client = shell
+        .broker
+        .client()
+        .set("group.id", "redrive-dlq.orders")
+        .set("share.acknowledgement.mode", "explicit")
+        .build()
+        .unwrap();
+    for offset in ["0", "1", "2"] {
+        let letter = kalda_client::Record::to("dlq.orders")
+            .header("__dlq.errors.topic", Some("orders".into()))
+            .header("__dlq.errors.partition", Some("0".into()))
+            .header("__dlq.errors.offset", Some(offset.into()));
+        client.producer().unwrap().send(letter).await.unwrap().await.unwrap();
+    }
+    shell.ok("topic trim orders --before 1");
+    shell.ok("topic erase dlq.orders --partition 0 --offset 2");
+
+    // Another member has the letters for longer than a poll lasts.
+    shell.ok(
+        "configs --alter --group redrive-dlq.orders --add-config share.auto.offset.reset=earliest",
+    );
+    let mut other = client.share_consumer(["dlq.orders"]).unwrap();
+    while other.poll(std::time::Duration::from_secs(60)).await.unwrap().is_empty() {}
+    let releasing = tokio::spawn(async move {
+        tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+        drop(other.close().await);
+    });
+    let (code, text) = shell.call("topic redrive dlq.orders", "");
+    assert!(code == 1 && text.contains("1 records were sent back"), "{text}");
+    assert!(text.contains("1 records are deleted"), "{text}");
+    releasing.await.unwrap();
+    assert_eq!(shell.ok("consume orders -e"), "kept\nerased\nkept");
+    shell.shows("topic redrive dlq.orders", "0 records were sent back");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_command_that_explain_prints_changes_the_result() {
     let shell = Shell::start(OPEN_AUTHORIZER).await;
     shell.ok("user alter bob --role reader --prefix t");

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use kalda_client::Properties;
+use kalda_inspect::wait::Wait;
 use kalda_tools::connect::{block_on, client_of, properties_file};
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::output::print_line;
 use tokio::time::{Instant, sleep, timeout_at};
 
 const USAGE: &str = "usage: cub kafka-ready [-b SERVERS] [-c CLIENT_PROPERTIES] COUNT SECONDS";
-/// Between two attempts.
+/// After an attempt that has failed.
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Returns when the cluster has enough brokers, or an error after the given time.
@@ -31,12 +32,16 @@ pub(super) fn run(args: &[String]) -> Outcome {
         let mut last = "no broker responded".to_owned();
         let wait = async {
             loop {
-                let client = client_of(properties.clone(), "cub")?;
-                match client.admin().nodes().await {
-                    Ok(nodes) if nodes.len() >= count as usize => return Ok(nodes.len()),
-                    Ok(nodes) => last = format!("only {} brokers responded", nodes.len()),
-                    Err(error) => last = error.to_string(),
-                }
+                let (admin, mut wait) =
+                    (client_of(properties.clone(), "cub")?.admin(), Wait::start());
+                last = loop {
+                    match admin.nodes().await {
+                        Ok(nodes) if nodes.len() >= count as usize => return Ok(nodes.len()),
+                        Ok(nodes) => last = format!("only {} brokers responded", nodes.len()),
+                        Err(error) => break error.to_string(),
+                    }
+                    wait.until_event(&admin).await;
+                };
                 sleep(PAUSE).await;
             }
         };

@@ -65,6 +65,8 @@ pub enum Seek {
 enum Awaited {
     Records,
     Response,
+    /// Anything that can move a position.
+    Event,
 }
 
 /// Reads records from assigned partitions.
@@ -309,7 +311,7 @@ impl Consumer {
         wait: Duration,
         awaited: Awaited,
     ) -> Result<Vec<ConsumedRecord>> {
-        let deadline = Instant::now() + wait;
+        let (deadline, mut has_event) = (Instant::now() + wait, false);
         loop {
             let fetched = self.buffered.len();
             let records = self.take_buffered(max)?;
@@ -324,9 +326,16 @@ impl Consumer {
             if let Some(error) = self.failure.take() {
                 return Err(error);
             }
-            if awaited == Awaited::Response && self.buffered.len() != fetched {
+            let has_response = self.buffered.len() != fetched;
+            let is_over = match awaited {
+                Awaited::Records => false,
+                Awaited::Response => has_response,
+                Awaited::Event => has_response || has_event,
+            };
+            if is_over {
                 return Ok(records);
             }
+            has_event = true;
             tokio::select! {
                 biased;
                 Some(event) = self.jobs.join_next(), if !self.jobs.is_empty() => match event {

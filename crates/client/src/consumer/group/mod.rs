@@ -31,6 +31,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
+use super::Awaited;
 use super::{ConsumedRecord, Consumer, Seek};
 use crate::cluster::Cluster;
 use crate::config::{ConsumerConfig, GroupConfig, GroupProtocol};
@@ -214,6 +215,15 @@ impl GroupConsumer {
         self.poll_up_to(self.consumer.config.max_poll_records, wait).await
     }
 
+    /// Like [`poll`](Self::poll), but also returns when the assignment or a position may have changed. So a member
+    /// with an end learns at once that it is there.
+    ///
+    /// # Errors
+    /// As [`poll`](Self::poll).
+    pub async fn advance(&mut self, wait: Duration) -> Result<Vec<ConsumedRecord>> {
+        self.poll_for(self.consumer.config.max_poll_records, wait, Awaited::Event).await
+    }
+
     /// The next record. Waits until there is one.
     ///
     /// # Errors
@@ -227,20 +237,35 @@ impl GroupConsumer {
     }
 
     async fn poll_up_to(&mut self, max: usize, wait: Duration) -> Result<Vec<ConsumedRecord>> {
+        self.poll_for(max, wait, Awaited::Records).await
+    }
+
+    async fn poll_for(
+        &mut self,
+        max: usize,
+        wait: Duration,
+        awaited: Awaited,
+    ) -> Result<Vec<ConsumedRecord>> {
         let deadline = Instant::now() + wait;
         if self.shared.set_polling(true) == NotifyTask::Yes {
             // If the task has ended, its last event holds the reason.
             let _ = self.notices.send(Notice::Polled);
         }
         let _polling = Polling(Arc::clone(&self.shared));
-        self.poll_until(max, deadline).await
+        self.poll_until(max, deadline, awaited).await
     }
 
-    async fn poll_until(&mut self, max: usize, deadline: Instant) -> Result<Vec<ConsumedRecord>> {
+    async fn poll_until(
+        &mut self,
+        max: usize,
+        deadline: Instant,
+        awaited: Awaited,
+    ) -> Result<Vec<ConsumedRecord>> {
         loop {
             let has_changed = self.rebalance().await? | self.forget_deleted();
             // The caller waits for room. Marks that are committed or gone make some.
-            if (self.commit_if_due() || has_changed) && max == 0 {
+            let has_room = (self.commit_if_due() || has_changed) && max == 0;
+            if has_room || has_changed && awaited == Awaited::Event {
                 return Ok(Vec::new());
             }
             if let Some(marker) = &self.commits.marker {
@@ -260,7 +285,7 @@ impl GroupConsumer {
                         return Ok(Vec::new());
                     }
                 }
-                records = self.consumer.poll_up_to(max, left) => {
+                records = self.consumer.poll_until(max, left, awaited) => {
                     self.forget_deleted();
                     let records = records?;
                     if let Some(marker) = &self.commits.marker {

@@ -31,7 +31,7 @@ const CALLS: [(&str, &str); 13] = [
     ("connection.rs", "call call_up_to open versions_now"),
     ("consumer/group/commits.rs", "commit commit_offsets committed"),
     ("consumer/group/concurrent.rs", "for_each_concurrent"),
-    ("consumer/group/mod.rs", "close list_offsets next poll"),
+    ("consumer/group/mod.rs", "advance close list_offsets next poll"),
     ("consumer/mod.rs", "advance next partitions_of poll"),
     ("consumer/pauses.rs", "list_offsets"),
     ("consumer/share/mod.rs", "close commit poll"),
@@ -190,6 +190,9 @@ async fn member_of_a_group(protocol: &str) {
     let broker = far_away().await;
     let settings = [("group.protocol", protocol), ("group.id", "g")];
     let mut consumer = client(&broker, &settings).group_consumer("t").unwrap();
+    // The assignment ends this call, although no record has come.
+    assert_eq!(at_each_wait(async || consumer.advance(LONG).await).await.unwrap(), []);
+    assert_eq!(consumer.assignment(), [partition()]);
     let mut read = at_each_wait(async || consumer.poll(LONG).await).await.unwrap();
     while read.len() < 4 {
         read.push(at_each_wait(async || consumer.next().await).await.unwrap());

@@ -165,8 +165,8 @@ async fn read_in_group(
     has_end: bool,
     printer: &mut Printer,
 ) -> Outcome {
-    /// How often a quiet member looks whether it has reached its ends.
-    const LOOK_EVERY: Duration = Duration::from_millis(200);
+    /// The timeout of a poll. Polling continues afterwards.
+    const POLL_WAIT: Duration = Duration::from_secs(60);
     let mut ends = None;
     if has_end {
         // The group's next read continues behind an open transaction.
@@ -193,7 +193,7 @@ async fn read_in_group(
             }
             // With a backlog, a poll never waits, and Ctrl-C would go unnoticed.
             tokio::task::yield_now().await;
-            unprinted.extend(consumer.poll(LOOK_EVERY).await?);
+            unprinted.extend(consumer.advance(POLL_WAIT).await?);
         }
         Ok::<_, Failure>(())
     };

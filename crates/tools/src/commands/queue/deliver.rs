@@ -24,7 +24,7 @@ use crate::output::complain;
 
 /// A share group has room for 200 members.
 const CONCURRENCY_MAX: usize = 100;
-/// How soon a worker notices that the command ends.
+/// How soon an idle worker notices that the webhook has asked for a pause.
 const POLL: Duration = Duration::from_millis(500);
 
 pub(super) fn command() -> Command {
@@ -120,7 +120,12 @@ impl Delivery {
         while !*stopped.borrow() {
             let mut consumer = client.share_consumer(&self.topics)?;
             while !*stopped.borrow() && *self.resumes_at.lock() <= Instant::now() {
-                for shared in consumer.poll(POLL).await? {
+                let polled = tokio::select! {
+                    biased;
+                    polled = consumer.poll(POLL) => polled?,
+                    _ = stopped.wait_for(|is_stopped| *is_stopped) => break,
+                };
+                for shared in polled {
                     self.deliver(&mut consumer, shared).await?;
                 }
             }

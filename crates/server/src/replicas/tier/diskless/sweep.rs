@@ -141,6 +141,7 @@ pub(super) async fn run(replicas: &Arc<Replicas>, tier: &Arc<Tier>) {
                 .counts
                 .waiting
                 .store(known.as_ref().map_or(0, Inventory::waiting), Relaxed);
+            tier.node.announce();
         }
     };
     tokio::select! {
