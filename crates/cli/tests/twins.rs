@@ -85,9 +85,11 @@ async fn a_redrive_ends_with_the_last_letter_and_not_after_a_time() {
     shell.ok("topic erase dlq.orders --partition 0 --offset 2");
 
     // Another member has the letters for longer than a poll lasts.
-    shell.ok(
-        "configs --alter --group redrive-dlq.orders --add-config share.auto.offset.reset=earliest",
-    );
+    let server = shell.broker.bootstrap_servers();
+    let earliest = "--add-config share.auto.offset.reset=earliest";
+    shell.ok(&format!(
+        "configs --bootstrap-server {server} --alter --group redrive-dlq.orders {earliest}"
+    ));
     let mut other = client.share_consumer(["dlq.orders"]).unwrap();
     while other.poll(std::time::Duration::from_secs(60)).await.unwrap().is_empty() {}
     let releasing = tokio::spawn(async move {

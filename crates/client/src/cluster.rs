@@ -6,6 +6,7 @@
 mod silence;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -124,6 +125,8 @@ pub(crate) struct Cluster {
     pub(crate) pushed: tokio::sync::Mutex<Pushed>,
     /// The id that a broker has given these connections for that, or zero.
     pub(crate) instance_id: watch::Sender<Uuid>,
+    /// Whether a broker that cannot be reached is worth no warning.
+    pub(crate) is_quiet: AtomicBool,
 }
 
 impl Drop for Cluster {
@@ -153,6 +156,7 @@ impl Cluster {
             pushing: OnceLock::new(),
             pushed: tokio::sync::Mutex::default(),
             instance_id: watch::Sender::new(Uuid::ZERO),
+            is_quiet: AtomicBool::new(false),
         })
     }
 
@@ -256,7 +260,7 @@ impl Cluster {
                     self.config.reconnect_backoff.after(link.failures, &*self.environment.rng);
                 link.retry_at = Some(Instant::now() + wait);
                 // Log after 1, 2, 4, 8 … failures.
-                if link.failures.is_power_of_two() {
+                if link.failures.is_power_of_two() && !self.is_quiet.load(Ordering::Relaxed) {
                     tracing::warn!(
                         "Connection to {name} ({address}) could not be established. Node may not be available. ({})",
                         reason(&error)

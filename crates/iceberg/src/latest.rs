@@ -123,9 +123,19 @@ impl Keys {
     }
 
     /// The rows of the table that must go. Where the table has the newer row, the new rows of its key go instead.
-    fn replaced(&mut self, table: &Table<'_>, index: &Index) -> Result<RowsByFile> {
-        let (names, mut rows) = (self.by_name.iter(), RowsByFile::new());
+    ///
+    /// The `older` twins, whose rows are sorted, go in any case. So they must not outdate a new row.
+    fn replaced(
+        &mut self,
+        table: &Table<'_>,
+        index: &Index,
+        older: RowsByFile,
+    ) -> Result<RowsByFile> {
+        let (names, mut rows) = (self.by_name.iter(), older.clone());
         let visit = |at: &usize, Hit { path, row, partition, timestamp }: Hit<'_>| {
+            if older.get(path).is_some_and(|older| older.binary_search(&row).is_ok()) {
+                return;
+            }
             // The table has only records before those of this turn.
             let old = Newest::at((partition, -1), timestamp);
             self.deleted.extract_if(pairs_of(*at), |_| true).for_each(drop);
@@ -175,13 +185,13 @@ impl Table<'_> {
             }
             is_spent
         };
-        let (mut rows, mut change) = (keys.replaced(self, index)?, Change::default());
-        if index.may_have_twins {
-            let older = self.older_twins(index, &defaults).await?;
-            // If there are any, the next turn looks again, because this commit may fail.
-            index.may_have_twins = !older.is_empty();
-            older.into_iter().for_each(|(path, row)| rows.entry(path).or_default().push(row));
-        }
+        let older = match index.may_have_twins {
+            true => self.older_twins(index, &defaults).await?,
+            false => RowsByFile::new(),
+        };
+        // If there are any, the next turn looks again, because this commit may fail.
+        index.may_have_twins = !older.is_empty();
+        let (mut rows, mut change) = (keys.replaced(self, index, older)?, Change::default());
         for (path, listed) in &mut index.files {
             if listed.tombstones.iter().any(|partition| unread.knows_all_but(*partition)) {
                 let (old, mut left) = (self.load_rows(listed.file.clone()).await?, BTreeSet::new());
@@ -214,12 +224,8 @@ impl Table<'_> {
     }
 
     /// The rows whose key has a newer row. A new default in the keys' schema can make two keys equal that were not.
-    async fn older_twins(
-        &self,
-        index: &Index,
-        defaults: &Defaults,
-    ) -> Result<Vec<(String, usize)>> {
-        let mut older = Vec::new();
+    async fn older_twins(&self, index: &Index, defaults: &Defaults) -> Result<RowsByFile> {
+        let mut older = RowsByFile::new();
         for groups in index.twins(&self.deletes).await?.chunks(TWINS_AT_ONCE) {
             let mut by_file = BTreeMap::<&str, BTreeSet<usize>>::new();
             for &(path, number) in groups.iter().flatten() {
@@ -242,8 +248,11 @@ impl Table<'_> {
                 )?;
             }
             all.retain(|(at, place, ..)| keys.newest[*at].place != *place);
-            older.extend(all.into_iter().map(|(.., path, number)| (path.to_owned(), number)));
+            for (.., path, number) in all {
+                older.entry(path.to_owned()).or_default().push(number);
+            }
         }
+        older.values_mut().for_each(|numbers| numbers.sort_unstable());
         Ok(older)
     }
 }

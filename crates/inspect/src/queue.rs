@@ -22,7 +22,7 @@ use crate::wait::Wait;
 /// So many ranges fit into a call.
 const RANGES_MAX: usize = 1_000;
 /// Reading so many other records costs about as much as opening another reader.
-const SKIPPED_MAX: i64 = 2_000;
+pub const SKIPPED_MAX: i64 = 2_000;
 /// So many partitions are asked at a time.
 const AT_ONCE: usize = 32;
 

@@ -100,7 +100,7 @@ impl Default for Wait {
 impl Listener {
     fn start(admin: &Admin, topics: Vec<String>) -> Self {
         // A held call would delay the command's next request on the same connection.
-        let admin = admin.with_own_connections();
+        let admin = admin.with_quiet_connections();
         let ((sender, events), mut task) = (mpsc::unbounded_channel(), JoinSet::new());
         task.spawn(async move {
             // Each broker applies the metadata in its own time, and the next look may go to any of them.

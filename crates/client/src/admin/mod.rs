@@ -68,6 +68,7 @@ mod topics;
 mod transactions;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kalda_model::BrokerId;
@@ -145,6 +146,15 @@ impl Admin {
     #[must_use]
     pub fn with_own_connections(&self) -> Self {
         Self { cluster: self.cluster.another(self.cluster.config().clone()), ..self.clone() }
+    }
+
+    /// The same for requests that the caller can do without. A broker that is down causes no warning.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_quiet_connections(&self) -> Self {
+        let own = self.with_own_connections();
+        own.cluster.is_quiet.store(true, Ordering::Relaxed);
+        own
     }
 
     /// The clock, randomness and network of the client.

@@ -434,6 +434,23 @@ async fn of_keys_that_a_new_default_makes_equal_the_newest_stays() {
 }
 
 #[tokio::test]
+async fn a_row_that_a_new_default_removes_outdates_no_new_record() {
+    let versions = [json!({}), json!({"properties": {"n": {"default": 7}}})];
+    // The partition and the timestamp of each record. Each wins against the next or the previous one.
+    for (places, offset) in [([(0, 3), (1, 2), (0, 1)], 1), ([(0, 3), (0, 1), (1, 2)], 0)] {
+        let scene = with_any_values().await;
+        let keys = [(0, json!({"id": 1})), (0, json!({"id": 1, "n": 7})), (1, json!({"id": 1}))];
+        for ((partition, timestamp), (version, key)) in places.into_iter().zip(keys) {
+            let key = scene.encode("t-key", Json, &versions[version].to_string(), &key).await;
+            let record = Record::to("t").partition(partition).timestamp(timestamp);
+            scene.send(record.key(key).value("v")).await;
+            scene.turn().await.unwrap();
+        }
+        assert_eq!(offsets(&scene).await, [offset], "{places:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_name_that_goes_to_another_field_of_the_key_pauses_the_table() {
     let mut scene = with_any_values().await;
     scene.wish.settings.errors = Errors::Keep;

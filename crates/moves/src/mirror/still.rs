@@ -141,9 +141,10 @@ pub(super) async fn look(
     obstacles.extend(bounds::unreplicated(clusters.source, &still.ends).await?);
     let ends = requests::offsets(clusters.target, names, Latest).await?;
     for (name, end) in still.ends.iter().filter(|(name, end)| ends.get(name) != Some(end)) {
-        let here = ends.get(name).copied().unwrap_or(0);
-        obstacles
-            .push(Problem::general(format!("{name} ends at {here}, and in the source at {end}")));
+        obstacles.push(Problem::general(match ends.get(name) {
+            Some(here) => format!("{name} ends at {here}, and in the source at {end}"),
+            None => format!("{name} has no leader here that tells its end"),
+        }));
     }
     if obstacles.is_empty() {
         // A leader stores a finding before the records, so the findings must be newer than the ends.

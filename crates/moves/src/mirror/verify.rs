@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kalda_client::OffsetSpec::{Earliest, Latest};
 use kalda_client::admin::TopicDescription;
-use kalda_client::{Admin, ErrorCode, TopicPartition};
+use kalda_client::{Admin, BrokerId, ErrorCode, TopicPartition, Uuid};
 
 use super::access::Access;
 use super::compacted::Removed;
@@ -47,7 +47,8 @@ pub struct Compared {
 /// The batches with records in a range of one log.
 struct Reader<'a> {
     admin: &'a Admin,
-    topic: &'a TopicDescription,
+    topic_id: Uuid,
+    leader: Option<BrokerId>,
     name: &'a TopicPartition,
     ids: Option<ProducerIds>,
     unread: Range<i64>,
@@ -180,7 +181,10 @@ impl Pair<'_> {
     ) -> Result<i64> {
         let before = compared.clone();
         for _ in 1..ATTEMPTS_MAX {
+            let is_old = known.is_some();
             match self.compare_once(known.take(), ids, compared).await {
+                // What explains the difference may lie behind ends that were read before other partitions.
+                Err(Error::Refused(_)) if is_old => compared.clone_from(&before),
                 Err(Error::Cluster(error)) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
                     compared.clone_from(&before);
                 }
@@ -208,9 +212,10 @@ impl Pair<'_> {
         }
         let common = here.start.max(there.start)..here.end;
         compared.lag += there.end - here.end.max(there.start);
-        let reader = |admin, topic, ids| {
+        let reader = |admin, topic: &TopicDescription, ids| {
             let (unread, read) = (common.clone(), VecDeque::new());
-            Reader { admin, topic, name: self.name, ids, unread, read }
+            let (topic_id, leader) = (topic.id, requests::leader(topic, self.name.partition));
+            Reader { admin, topic_id, leader, name: self.name, ids, unread, read }
         };
         let mut source = reader(self.clusters.source, self.original, Some(ids));
         let mut target = reader(self.clusters.target, self.copy, None);
@@ -273,7 +278,7 @@ impl Pair<'_> {
 impl Reader<'_> {
     async fn peek(&mut self) -> Result<Option<Bytes>> {
         while self.read.is_empty() && !self.unread.is_empty() {
-            for batch in Retries::new(RETRY_TIME).repeat(|| self.fetch()).await? {
+            for batch in self.fetch_from_leader().await? {
                 let header = view(&batch);
                 self.unread.start = header.next_offset().0;
                 if header.base_offset().0 < self.unread.end && header.count() > 0 {
@@ -284,11 +289,24 @@ impl Reader<'_> {
         Ok(self.read.front().cloned())
     }
 
+    /// The leader may have moved since the comparison began.
+    async fn fetch_from_leader(&mut self) -> Result<Vec<Bytes>> {
+        let mut retries = Retries::new(RETRY_TIME).until_event(self.admin);
+        loop {
+            match self.fetch().await {
+                Err(error) => retries.after(error).await?,
+                fetched => return fetched,
+            }
+            let described = self.admin.describe_topics(&[self.name.topic.to_string()]).await?;
+            let topic = described.into_values().flatten().next();
+            self.leader = topic.and_then(|topic| requests::leader(&topic, self.name.partition));
+        }
+    }
+
     async fn fetch(&self) -> Result<Vec<Bytes>> {
         let (name, offset) = (self.name.clone(), self.unread.start);
-        let leader = requests::leader(self.topic, name.partition);
-        let leader = leader.ok_or_else(|| waiting_for("its leader"))?;
-        let position = requests::position(name, self.topic.id, offset);
+        let leader = self.leader.ok_or_else(|| waiting_for("its leader"))?;
+        let position = requests::position(name, self.topic_id, offset);
         let records = requests::fetch_one(self.admin, leader, position).await?;
         let whole = batches(&records, self.ids).map_err(Error::Refused)?;
         match whole.last().is_some_and(|last| view(last).next_offset().0 > offset) {
