@@ -8,7 +8,7 @@ from checks import tables
 from fixtures.cache import ROOM
 from fixtures.object_stores import BUCKET
 from fixtures.processes import call, until
-from fixtures.production.application import Application
+from fixtures.production.application import RESTORE, Application
 from fixtures.production.cluster import Production, Site
 from fixtures.production.comparison import State, expect_same, read
 
@@ -26,7 +26,7 @@ def back_up(production: Production, application: Application) -> str:
 
 def restore(site: Site, url: str) -> Production:
     target = Production(site, "target")
-    target.kalda(f"restore --from {url}", "restore")
+    target.kalda(f"{RESTORE} --from {url}", "restore")
     return target
 
 

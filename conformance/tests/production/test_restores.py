@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from fixtures.processes import until
 from fixtures.production import users
-from fixtures.production.application import Application
+from fixtures.production.application import RESTORE, Application
 from fixtures.production.cluster import Production, Site
 from fixtures.production.comparison import State, expect_same, read
 
@@ -45,7 +45,7 @@ def test_restore_completes_recovered_topics(production: Production, application:
     lose_all_disks(production)
     production.kalda("store recover --dry-run", "store")
     production.kalda("store recover --yes", "store")
-    assert "log.retention.ms=604800000" in production.kalda(f"restore --from {url} --exclude clicks,logs", "restore")
+    assert "log.retention.ms=604800000" in production.kalda(f"{RESTORE} --from {url} --exclude clicks,logs", "restore")
     production.kalda(f"backup take-over --to {url}", "backup")
     with member(production) as consumer:
         assert consumer.committed([position])[0].offset == position.offset
@@ -60,7 +60,7 @@ def test_restore_appends_what_the_tier_lacks(production: Production, application
     records = read(production, ["clicks"])["clicks"]
     lose_all_disks(production)
     production.kalda("store recover --yes")
-    production.kalda(f"restore --from {url} --exclude clicks,logs")
+    production.kalda(f"{RESTORE} --from {url} --exclude clicks,logs")
     assert set(read(production, ["clicks"], "admin")["clicks"]) == set(records)
 
 
@@ -70,7 +70,7 @@ def test_restore_with_a_tiered_topic_keeps_the_defaults(production: Production, 
     production.kalda(f"configs --alter {defaults} --add-config log.retention.ms=-1")
     url = back_up(production, application)
     target = Production(production.site, "target")
-    target.kalda(f"restore --from {url}", "restore")
+    target.kalda(f"{RESTORE} --from {url}", "restore")
     assert "log.retention.ms=-1" in target.kalda(f"configs --describe {defaults}")
 
 

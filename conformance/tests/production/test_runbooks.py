@@ -7,7 +7,7 @@ import pytest
 from checks.disasters import runbook
 from fixtures.processes import call, until
 from fixtures.production import users
-from fixtures.production.application import Application
+from fixtures.production.application import RESTORE, Application
 from fixtures.production.cluster import CONTROLLER, Production
 from fixtures.production.comparison import State, expect_same
 from fixtures.production.volumes import mount, take_snapshot, unmount
@@ -21,6 +21,7 @@ def follow(cluster: Production, heading: str) -> None:
     for line in lines:
         line = line.removeprefix("kalda ").replace(" --bootstrap-server localhost:9092", "")
         tool = line.split()[0]
+        line = line.replace(tool, RESTORE, 1) if tool == "restore" else line
         user = tool if tool in users.OPERATORS else "admin"
         cluster.kalda(line.replace("s3://backups/kalda", cluster.site.url("backups")), user)
 
