@@ -24,7 +24,7 @@ const REST_FACTOR: u32 = 20;
 pub(super) async fn run(host: &dyn Host, plan: &MirrorPlan, filter: &Filter) -> Result<()> {
     let (target, mut resting) = (host.client()?, BTreeMap::new());
     loop {
-        // A switch does not wait for the pause.
+        // A switch asks for a round, which ends the pause.
         let retries = host.retries();
         let _due = timeout(PAUSE, host.until(&|| host.retries() != retries)).await;
         resting.retain(|_, until| *until > Instant::now());

@@ -143,7 +143,7 @@ pub(super) async fn look(
     for (name, end) in still.ends.iter().filter(|(name, end)| ends.get(name) != Some(end)) {
         obstacles.push(Problem::general(match ends.get(name) {
             Some(here) => format!("{name} ends at {here}, and in the source at {end}"),
-            None => format!("{name} has no leader here that tells its end"),
+            None => format!("{name} has no leader here, or that leader does not respond"),
         }));
     }
     if obstacles.is_empty() {
