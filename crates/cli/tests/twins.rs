@@ -63,6 +63,26 @@ async fn a_dead_letter_is_sent_back_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_redrive_sends_no_record_that_is_newer_than_its_letter() {
+    let shell = Shell::start(&[("share.coordinator.state.topic.num.partitions", "1")]).await;
+    shell.ok("topic create orders dlq.orders");
+    let now_ms = kalda_client::Environment::default().clock.wall_ms().0;
+    let letter = kalda_client::Record::to("dlq.orders")
+        .timestamp(now_ms - 3_600_000)
+        .header("__dlq.errors.topic", Some("orders".into()))
+        .header("__dlq.errors.partition", Some("0".into()))
+        .header("__dlq.errors.offset", Some("0".into()));
+    let producer = shell.broker.client().build().unwrap().producer().unwrap();
+    producer.send(letter).await.unwrap().await.unwrap();
+    assert_eq!(shell.call("produce orders", "other\n").0, 0);
+    let skip = "topic erase dlq.orders --partition 0 --offset 0";
+    shell.refuses("topic redrive dlq.orders", skip);
+    shell.ok(skip);
+    shell.shows("topic redrive dlq.orders", "0 records were sent back");
+    assert_eq!(shell.ok("consume orders -e"), "other");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_redrive_ends_with_the_last_letter_and_not_after_a_time() {
     let shell = Shell::start(&[("share.coordinator.state.topic.num.partitions", "1")]).await;
     shell.ok("topic create orders dlq.orders");

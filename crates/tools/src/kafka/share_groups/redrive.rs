@@ -31,6 +31,8 @@ use crate::reading;
 const POLL_WAIT: Duration = Duration::from_secs(1);
 /// Longer than the locks of an interrupted run last.
 const STALL_MAX: Duration = Duration::from_secs(90);
+/// How far the clock of a producer may be ahead of that of the broker which writes the letter.
+const SKEW_MS_MAX: i64 = 60_000;
 
 #[derive(Default)]
 struct Counts {
@@ -142,6 +144,14 @@ async fn send_back(
             let to = TopicPartition::new(topic, partition);
             let original = || originals.get(&(to.clone(), offset));
             match has_copy.then_some(letter).or_else(original) {
+                // A letter has no topic id, but it cannot be older than its record.
+                Some(other) if other.timestamp.saturating_sub(letter.timestamp) > SKEW_MS_MAX => {
+                    let (at, own) = (&letter.partition, letter.offset);
+                    return Err(Failure::Message(format!(
+                        "The record {offset} of {to} is newer than its dead letter, so the topic may have been created again. To skip that letter, run `kalda topic erase {} --partition {} --offset {own}`.",
+                        at.topic, at.partition
+                    )));
+                }
                 Some(content) => {
                     deliveries.push((letter, producer.send(revived(&to, content)).await?))
                 }
