@@ -152,6 +152,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is about to refuse new producers"
           action: "Let applications reuse their producers, raise `producer.state.max.bytes`, or lower `producer.id.expiration.ms`."
+      - alert: KaldaTooManyGroups
+        expr: kalda_coordinator_state_bytes / kalda_coordinator_state_max_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is about to refuse new groups and transactional ids"
+          action: "`kalda doctor` names the client that creates them."
       - alert: KaldaReplicasUnloaded
         expr: kalda_unloaded_replicas > 0
         labels: {severity: critical}

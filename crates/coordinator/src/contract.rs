@@ -42,6 +42,21 @@ pub trait Coordinator: Debug + Send + Sized + 'static {
         offset: Offset,
     );
 
+    /// What a record is about; `None` if the coordinator skips it.
+    ///
+    /// The state of each subject depends only on its own records and on the markers. So a server that is short of memory
+    /// may replay the log several times, each time with the records of other subjects, and may leave subjects out.
+    ///
+    /// # Errors
+    /// As [`Self::replay`].
+    fn subject_of(record: &CoordinatorRecord) -> Result<Option<Subject>, ReplayError>;
+
+    /// Whether the coordinator has any state for this [`Subject::key`].
+    fn holds(&self, key: &str) -> bool;
+
+    /// Called after a decision or a batch is replayed. Returns the memory of the state, in bytes.
+    fn settle(&mut self) -> usize;
+
     /// Called when the whole log is replayed. The coordinator serves requests from now on.
     fn on_loaded(&mut self, cx: &Context<'_>) -> Decision;
 
@@ -63,6 +78,15 @@ pub trait Coordinator: Debug + Send + Sized + 'static {
     /// Called when another broker becomes the leader of the partition. Returns NOT_COORDINATOR for
     /// all waiting requests.
     fn unload(&mut self) -> Vec<Reply>;
+}
+
+/// A group, a transactional id or a share partition, as a record names it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Subject {
+    /// The text whose hash selects the coordinator.
+    pub key: String,
+    /// Whether the record leaves work that the coordinator must finish without a request, such as an open transaction.
+    pub is_unfinished: bool,
 }
 
 /// The error that clients get when the log does not accept or commit records.

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use kalda_model::MonotonicMs;
 
+use crate::size::{self, free_if_empty};
+
 /// The deadlines of one member. `P` is what members revoke: partitions or tasks.
 #[derive(Clone, Debug)]
 struct Expected<P> {
@@ -42,6 +44,11 @@ impl<P> Default for Deadlines<P> {
 }
 
 impl<P: Clone + PartialEq> Deadlines<P> {
+    /// The memory for a group with these members. They get their deadlines before or after their records.
+    pub(crate) fn size_bytes<'a>(members: impl ExactSizeIterator<Item = &'a String>) -> usize {
+        size::by_name::<Expected<P>>(members)
+    }
+
     pub(crate) fn next_ms(&self) -> Option<MonotonicMs> {
         self.members.values().flat_map(Expected::all).min()
     }
@@ -100,6 +107,7 @@ impl<P: Clone + PartialEq> Deadlines<P> {
 
     pub(crate) fn forget(&mut self, member_id: &str) {
         self.members.remove(member_id);
+        free_if_empty(&mut self.members);
     }
 
     /// Removes and returns the members with an expired deadline. `owed_by` returns what a member must
@@ -122,6 +130,7 @@ impl<P: Clone + PartialEq> Deadlines<P> {
             }
             !over
         });
+        free_if_empty(&mut self.members);
         removed
     }
 }

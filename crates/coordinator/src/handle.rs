@@ -10,17 +10,17 @@ use kalda_protocol::messages::describe_groups::DescribedGroup;
 use kalda_protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use kalda_protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 use kalda_protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
-use kalda_protocol::messages::list_groups::{ListGroupsRequest, ListedGroup};
 use kalda_protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
 use crate::classic::{
     ClassicGroup, GroupState, describe_dead, has_long_names, heartbeat_response, join_error,
-    leave_missing_group, listed, sync_error,
+    leave_missing_group, sync_error,
 };
 use crate::consumer;
 use crate::decision::{Context, Decision, Turn};
+use crate::group_request::{Beat, GroupRequest};
 use crate::records::{self, is_group_id};
-use crate::request::{Asked, Caller, ReplyTo, ShardRequest, ShardResponse, fail};
+use crate::request::{Asked, Caller, Growth, ReplyTo, ShardResponse, fail};
 use crate::shard::GroupShard;
 
 /// Describes a group.
@@ -35,10 +35,18 @@ pub struct DescribeConsumerGroup(pub String);
 #[derive(Clone, Debug)]
 pub struct DeleteGroup(pub String);
 
-impl ShardRequest<GroupShard> for JoinGroupRequest {
+impl GroupRequest for JoinGroupRequest {
     type Response = JoinGroupResponse;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, JoinGroupResponse>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    fn growth_in(&self, shard: &GroupShard) -> Growth {
+        shard.growth_by_join(&self.group_id, &self.member_id)
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, JoinGroupResponse>) -> Decision {
         shard.join(asked.to, asked.caller, &self, asked.cx)
     }
 }
@@ -55,10 +63,18 @@ impl ShardResponse for JoinGroupResponse {
     }
 }
 
-impl ShardRequest<GroupShard> for SyncGroupRequest {
+impl GroupRequest for SyncGroupRequest {
     type Response = SyncGroupResponse;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, SyncGroupResponse>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    fn growth_in(&self, _shard: &GroupShard) -> Growth {
+        if self.assignments.is_empty() { Growth::None } else { Growth::Change }
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, SyncGroupResponse>) -> Decision {
         shard.sync(asked.to, self, asked.cx)
     }
 }
@@ -69,10 +85,14 @@ impl ShardResponse for SyncGroupResponse {
     }
 }
 
-impl ShardRequest<GroupShard> for HeartbeatRequest {
+impl GroupRequest for HeartbeatRequest {
     type Response = HeartbeatResponse;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, HeartbeatResponse>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, HeartbeatResponse>) -> Decision {
         let error = shard.heartbeat(&self, asked.cx);
         shard.reply(asked.to, heartbeat_response(error), asked.cx)
     }
@@ -84,10 +104,14 @@ impl ShardResponse for HeartbeatResponse {
     }
 }
 
-impl ShardRequest<GroupShard> for LeaveGroupRequest {
+impl GroupRequest for LeaveGroupRequest {
     type Response = LeaveGroupResponse;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, LeaveGroupResponse>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, LeaveGroupResponse>) -> Decision {
         shard.leave(asked.to, asked.caller, self, asked.cx)
     }
 }
@@ -98,10 +122,25 @@ impl ShardResponse for LeaveGroupResponse {
     }
 }
 
-impl ShardRequest<GroupShard> for ConsumerGroupHeartbeatRequest {
+impl GroupRequest for ConsumerGroupHeartbeatRequest {
     type Response = ConsumerGroupHeartbeatResponse;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, Self::Response>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    fn growth_in(&self, shard: &GroupShard) -> Growth {
+        shard.growth_by_heartbeat(Beat {
+            group: &self.group_id,
+            member: &self.member_id,
+            epoch: self.member_epoch,
+            describes_member: self.subscribed_topic_names.is_some()
+                || self.subscribed_topic_regex.is_some()
+                || self.rack_id.is_some(),
+        })
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, Self::Response>) -> Decision {
         shard.consumer_heartbeat(asked.to, asked.caller, &self, asked.cx)
     }
 }
@@ -113,10 +152,14 @@ impl ShardResponse for ConsumerGroupHeartbeatResponse {
     }
 }
 
-impl ShardRequest<GroupShard> for DescribeGroup {
+impl GroupRequest for DescribeGroup {
     type Response = DescribedGroup;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, DescribedGroup>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.0
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, DescribedGroup>) -> Decision {
         let Self(id) = &self;
         let described = match shard.groups.get(id) {
             Some(group) => group.describe(),
@@ -135,10 +178,14 @@ impl ShardResponse for DescribedGroup {
     }
 }
 
-impl ShardRequest<GroupShard> for DescribeConsumerGroup {
+impl GroupRequest for DescribeConsumerGroup {
     type Response = consumer_describe::DescribedGroup;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, Self::Response>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.0
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, Self::Response>) -> Decision {
         let Self(id) = &self;
         let described = match shard.consumers.get(id) {
             Some(group) => group.describe(id, asked.cx.image, &shard.settings.consumer_assignors),
@@ -154,50 +201,14 @@ impl ShardResponse for consumer_describe::DescribedGroup {
     }
 }
 
-impl ShardRequest<GroupShard> for ListGroupsRequest {
-    type Response = Result<Vec<ListedGroup>, ErrorCode>;
-
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, Self::Response>) -> Decision {
-        let (states, types) = (&self.states_filter, &self.types_filter);
-        let classic = shard.groups.values().filter_map(|group| listed(group, states, types));
-        let consumers = shard.consumers.iter();
-        let consumers = consumers
-            .filter_map(|(id, group)| listed_as(id, group.state.name(), "consumer", &self));
-        let shares = shard.shares.iter();
-        let shares =
-            shares.filter_map(|(id, group)| listed_as(id, group.state.name(), "share", &self));
-        let streams = shard.streams.iter();
-        let streams =
-            streams.filter_map(|(id, group)| listed_as(id, group.state.name(), "streams", &self));
-        let listed = classic.chain(consumers).chain(shares).chain(streams).collect();
-        shard.reply(asked.to, Ok(listed), asked.cx)
-    }
-}
-
-/// The entry of a group that is not classic, if it matches the filters. An empty filter matches all
-/// groups.
-fn listed_as(
-    id: &str,
-    state: &str,
-    kind: &str,
-    request: &ListGroupsRequest,
-) -> Option<ListedGroup> {
-    let passes = |filter: &[String], name: &str| {
-        filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
-    };
-    let is_listed = passes(&request.states_filter, state) && passes(&request.types_filter, kind);
-    is_listed.then(|| ListedGroup {
-        group_id: id.to_owned(),
-        protocol_type: kind.to_owned(),
-        group_state: state.to_owned(),
-        group_type: kind.to_owned(),
-    })
-}
-
-impl ShardRequest<GroupShard> for DeleteGroup {
+impl GroupRequest for DeleteGroup {
     type Response = DeletableGroupResult;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, DeletableGroupResult>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.0
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, DeletableGroupResult>) -> Decision {
         let Self(id) = self;
         let is_empty = if let Some(group) = shard.groups.get(&id) {
             Ok(group.state() == GroupState::Empty)

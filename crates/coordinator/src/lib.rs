@@ -12,8 +12,11 @@ mod consumer;
 mod contract;
 mod deadlines;
 mod decision;
+mod dormant;
+mod group_request;
 mod handle;
 mod hash;
+mod list;
 mod members;
 mod migration;
 mod offsets;
@@ -24,28 +27,34 @@ mod request;
 mod settings;
 mod shard;
 pub mod share;
+mod size;
 pub mod streams;
 mod summary;
+mod sweep;
 #[cfg(test)]
 mod tests;
 mod timers;
 mod transaction;
 
-pub use contract::{Coordinator, coordinator_error};
+pub use contract::{Coordinator, Subject, coordinator_error};
 pub use decision::{
     Context, CoordinatorRecord, Decision, Token, TopicPartitions, TransactionEnding,
 };
+pub use group_request::GroupRequest;
 pub use handle::{DeleteGroup, DescribeConsumerGroup, DescribeGroup};
+pub use list::{ListGroups, ListedGroups};
 pub use offsets::FetchOffsets;
 pub use partitioner::partition_for;
 pub use records::ReplayError;
-pub use request::{Asked, Caller, Reply, ReplyTo, ShardRequest, ShardResponse, TopicRights};
+pub use request::{
+    Asked, Caller, Growth, Reply, ReplyTo, ShardRequest, ShardResponse, TopicRights,
+};
 pub use settings::{
     GroupNumber, GroupSettings, MigrationPolicy, ShareGroupSettings, StreamsGroupSettings,
     assignor, is_share_assignor, is_streams_assignor, names,
 };
 pub use shard::GroupShard;
-pub use summary::{AssignedTopic, GroupSummary};
+pub use summary::{AssignedTopic, GroupSummary, GroupsInUse};
 pub use transaction::{
     AddPartitions, DescribeTransaction, EndTransaction, InitProducer, NeedsProducerId,
     TransactionRequest, TransactionSettings, TransactionShard,

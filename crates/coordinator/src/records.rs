@@ -79,6 +79,19 @@ pub(crate) enum Replayed {
     Skipped,
 }
 
+impl Replayed {
+    pub(crate) fn group(&self) -> Option<&str> {
+        match self {
+            Self::Offset { key: OffsetCommitKey { group, .. }, .. }
+            | Self::Group { group, .. }
+            | Self::Consumer { group, .. }
+            | Self::Share { group, .. }
+            | Self::Streams { group, .. } => Some(group),
+            Self::Skipped => None,
+        }
+    }
+}
+
 pub(crate) fn decode(record: &CoordinatorRecord) -> Result<Replayed, ReplayError> {
     match GroupKey::decode(record.key.clone()) {
         Ok(GroupKey::OffsetCommit(key)) => {

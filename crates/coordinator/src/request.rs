@@ -23,8 +23,10 @@ pub trait TopicRights: Debug + Send + Sync {
 }
 
 /// The client that sent a request.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Caller {
+    /// The name of the client's principal.
+    pub user: Arc<str>,
     /// The client id of the request header; empty if it is null.
     pub client_id: String,
     /// The client's address in Kafka's format: `/127.0.0.1`.
@@ -41,9 +43,30 @@ pub trait ShardRequest<C>: Debug + Send + 'static {
     /// The response to this request.
     type Response: ShardResponse;
 
+    /// What the request would add to the state. The server asks when its memory is short, and may refuse the request.
+    fn growth(&self, _shard: &C) -> Growth {
+        Growth::None
+    }
+
     /// Decides the request. This decision or a later one contains the response. The decision may
     /// also contain responses to earlier requests.
     fn decide(self, shard: &mut C, asked: Asked<'_, Self::Response>) -> Decision;
+}
+
+/// What a request would add to the state of a coordinator.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Growth {
+    /// Nothing.
+    None,
+    /// It replaces something that exists, such as a subscription, and the new one may be larger.
+    Change,
+    /// A member, an offset or a share partition of a group that exists.
+    Addition {
+        /// The memory that the group has already.
+        held_bytes: usize,
+    },
+    /// A group or a transactional id.
+    New,
 }
 
 /// A response of a coordinator.

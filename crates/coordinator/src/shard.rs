@@ -13,10 +13,11 @@ use kalda_protocol::stored::group::{GroupKey, GroupMetadataValue};
 
 use crate::classic::ClassicGroup;
 use crate::consumer::{Change, ConsumerChange, ConsumerGroup, Draft};
-use crate::contract::{Coordinator, coordinator_error};
+use crate::contract::{Coordinator, Subject, coordinator_error};
 use crate::decision::{Context, CoordinatorRecord, Decision, Turn};
+use crate::dormant::Roster;
 use crate::migration::fence;
-use crate::offsets::{self, Expiry, ExpiryRule, OffsetStore, Outcome, RemovedClients};
+use crate::offsets::{OffsetStore, Outcome, RemovedClients};
 use crate::records::{self, ReplayError, Replayed};
 use crate::request::Reply;
 use crate::settings::GroupSettings;
@@ -24,17 +25,13 @@ use crate::share::group::{self as share, ShareChange, ShareGroup};
 use crate::streams::{self, StreamsChange, StreamsGroup};
 use crate::timers::Timers;
 
-/// The largest number of tombstones in one batch of expired offsets, so that the batch fits into a
-/// segment.
-const SWEEP_RECORDS_MAX: usize = 5_000;
-/// The pause before the next batch, if there are more.
-const SWEEP_PAUSE_MS: i64 = 1_000;
-
 /// The coordinator of the groups in one partition of `__consumer_offsets`.
 #[derive(Debug)]
 pub struct GroupShard {
     pub(crate) settings: GroupSettings,
     pub(crate) offsets: OffsetStore,
+    /// The dormant groups, which are in none of the following maps.
+    pub(crate) roster: Roster,
     /// Classic and simple groups.
     pub(crate) groups: BTreeMap<String, ClassicGroup>,
     /// Groups of the consumer protocol. A group id is in only one of the two maps, except during a
@@ -61,6 +58,7 @@ impl GroupShard {
         Self {
             settings,
             offsets: OffsetStore::default(),
+            roster: Roster::default(),
             groups: BTreeMap::new(),
             consumers: BTreeMap::new(),
             shares: BTreeMap::new(),
@@ -90,21 +88,7 @@ impl GroupShard {
 
 impl Coordinator for GroupShard {
     fn replay(&mut self, offset: Offset, record: &CoordinatorRecord) -> Result<(), ReplayError> {
-        match records::decode(record)? {
-            Replayed::Offset { key, value } => {
-                if value.is_some() {
-                    self.ensure_group(&key.group);
-                }
-                self.offsets.replay(offset, key, value);
-            }
-            Replayed::Group { group, value } => self.replay_group(group, value),
-            Replayed::Consumer { group, change } => self.replay_consumer(group, change),
-            Replayed::Share { group, change } => self.replay_share(group, change),
-            Replayed::Streams { group, change } => self.replay_streams(group, change),
-            Replayed::Skipped => {}
-        }
-        self.last_replayed = Some(offset);
-        Ok(())
+        self.replay_record(None, offset, record)
     }
 
     fn replay_transactional(
@@ -113,21 +97,7 @@ impl Coordinator for GroupShard {
         offset: Offset,
         record: &CoordinatorRecord,
     ) -> Result<(), ReplayError> {
-        match records::decode(record)? {
-            Replayed::Offset { key, value } => {
-                if value.is_some() {
-                    self.ensure_group(&key.group);
-                }
-                self.offsets.replay_transactional(producer_id, offset, key, value);
-            }
-            Replayed::Group { group, value } => self.replay_group(group, value),
-            Replayed::Consumer { group, change } => self.replay_consumer(group, change),
-            Replayed::Share { group, change } => self.replay_share(group, change),
-            Replayed::Streams { group, change } => self.replay_streams(group, change),
-            Replayed::Skipped => {}
-        }
-        self.last_replayed = Some(offset);
-        Ok(())
+        self.replay_record(Some(producer_id), offset, record)
     }
 
     fn replay_marker(
@@ -138,8 +108,21 @@ impl Coordinator for GroupShard {
         offset: Offset,
     ) {
         let outcome = if commit { Outcome::Committed } else { Outcome::Aborted };
-        self.offsets.replay_marker(producer_id, outcome);
-        self.last_replayed = Some(offset);
+        self.offsets.replay_marker(producer_id, offset, outcome);
+        self.last_replayed = self.last_replayed.max(Some(offset));
+    }
+
+    fn subject_of(record: &CoordinatorRecord) -> Result<Option<Subject>, ReplayError> {
+        let replayed = records::decode(record)?;
+        Ok(replayed.group().map(|id| Subject { key: id.to_owned(), is_unfinished: false }))
+    }
+
+    fn holds(&self, key: &str) -> bool {
+        self.exists(key)
+    }
+
+    fn settle(&mut self) -> usize {
+        self.settle_groups() + self.offsets.size_bytes()
     }
 
     fn on_loaded(&mut self, cx: &Context<'_>) -> Decision {
@@ -167,6 +150,7 @@ impl Coordinator for GroupShard {
         let mut out = Decision { after: self.last_replayed, ..Decision::default() };
         let due: Vec<String> = std::iter::from_fn(|| self.timers.take_due(cx.now_ms)).collect();
         for id in due {
+            self.roster.touch(&id);
             if let Some(group) = self.groups.get_mut(&id) {
                 let mut turn = Turn { cx, settings: &self.settings, out };
                 group.on_timer(&mut turn);
@@ -196,7 +180,7 @@ impl Coordinator for GroupShard {
             self.rearm(&id);
         }
         if self.next_sweep_ms.is_some_and(|at_ms| at_ms <= cx.now_ms) {
-            self.sweep(cx, &mut out);
+            self.next_sweep_ms = Some(cx.now_ms + self.sweep(cx, &mut out));
         }
         out
     }
@@ -296,7 +280,7 @@ impl GroupShard {
         Some((result, out))
     }
 
-    /// Whether there is a group with this id, of any type.
+    /// Whether there is an awake group with this id, of any type.
     pub(crate) fn is_known(&self, id: &str) -> bool {
         self.groups.contains_key(id) || self.consumers.contains_key(id) || self.is_of_other_type(id)
     }
@@ -309,6 +293,7 @@ impl GroupShard {
     pub(crate) fn ensure_group(&mut self, id: &str) {
         if !self.is_known(id) {
             self.groups.insert(id.to_owned(), ClassicGroup::new(id));
+            self.roster.touch(id);
         }
     }
 
@@ -351,6 +336,8 @@ impl GroupShard {
         };
         self.timers.set(id, deadline_ms);
         let Some(group) = classic else { return };
+        // Its members change without a record.
+        self.roster.touch(id);
         // Members that got an id and never joined leave no state.
         let forgettable = group.is_idle()
             && group.logged().is_none()
@@ -364,8 +351,45 @@ impl GroupShard {
 
     pub(crate) fn remove_group(&mut self, id: &str) {
         if self.groups.remove(id).is_some() {
+            self.roster.touch(id);
             self.rearm(id);
         }
+    }
+
+    fn replay_record(
+        &mut self,
+        producer_id: Option<ProducerId>,
+        offset: Offset,
+        record: &CoordinatorRecord,
+    ) -> Result<(), ReplayError> {
+        let replayed = records::decode(record)?;
+        match (&replayed, replayed.group()) {
+            // The offset alone makes the group exist.
+            (Replayed::Offset { value: Some(_), .. }, _) if producer_id.is_none() => {}
+            (Replayed::Offset { .. }, Some(id)) => self.wake(id),
+            (_, Some(id)) => {
+                self.wake(id);
+                self.roster.touch(id);
+            }
+            (_, None) => {}
+        }
+        match replayed {
+            Replayed::Offset { key, value } => match (producer_id, value) {
+                (Some(producer_id), Some(value)) => {
+                    self.ensure_group(&key.group);
+                    self.offsets.replay_transactional(producer_id, offset, &key, value);
+                }
+                // Coordinators write no tombstones in a transaction. One in the log takes effect at once.
+                (_, value) => self.offsets.replay(offset, &key, value),
+            },
+            Replayed::Group { group, value } => self.replay_group(group, value),
+            Replayed::Consumer { group, change } => self.replay_consumer(group, change),
+            Replayed::Share { group, change } => self.replay_share(group, change),
+            Replayed::Streams { group, change } => self.replay_streams(group, change),
+            Replayed::Skipped => {}
+        }
+        self.last_replayed = self.last_replayed.max(Some(offset));
+        Ok(())
     }
 
     fn replay_group(&mut self, id: String, value: Option<GroupMetadataValue>) {
@@ -459,52 +483,6 @@ impl GroupShard {
                 group.restart(cx.now_ms, session_ms);
             }
             self.rearm(&id);
-        }
-    }
-
-    /// Deletes expired offsets, and empty groups without offsets.
-    fn sweep(&mut self, cx: &Context<'_>, out: &mut Decision) {
-        let interval_ms = self.settings.offsets_retention_check_interval_ms.max(SWEEP_PAUSE_MS);
-        self.next_sweep_ms = Some(cx.now_ms + interval_ms);
-        self.removed_clients.forget_old(cx.now_ms);
-        for (id, group) in &self.groups {
-            let subscribed = |topic: &str| group.is_subscribed_to(topic);
-            self.sweep_group(id, group.expiry(), &subscribed, group.is_idle(), cx, out);
-        }
-        for (id, group) in &self.consumers {
-            let subscribed = |topic: &str| group.state.is_subscribed_to(topic);
-            let is_empty = group.state.members.is_empty();
-            self.sweep_group(id, Expiry::SinceCommit, &subscribed, is_empty, cx, out);
-        }
-        for (id, group) in &self.streams {
-            let subscribed = |topic: &str| group.state.is_subscribed_to(topic);
-            let is_empty = group.state.members.is_empty();
-            self.sweep_group(id, Expiry::SinceCommit, &subscribed, is_empty, cx, out);
-        }
-        if out.records.len() >= SWEEP_RECORDS_MAX {
-            self.next_sweep_ms = Some(cx.now_ms + SWEEP_PAUSE_MS);
-        }
-    }
-
-    /// Does nothing once the batch is full.
-    fn sweep_group(
-        &self,
-        id: &str,
-        expiry: Expiry,
-        subscribed: &dyn Fn(&str) -> bool,
-        is_empty: bool,
-        cx: &Context<'_>,
-        out: &mut Decision,
-    ) {
-        if out.records.len() >= SWEEP_RECORDS_MAX {
-            return;
-        }
-        let retention_ms = self.settings.offsets_retention_ms;
-        let rule = ExpiryRule { expiry, now_ms: cx.wall_ms, retention_ms };
-        let expired = offsets::expired(&self.offsets, id, &rule, subscribed);
-        out.records.extend(expired.tombstones);
-        if expired.all && is_empty {
-            out.records.extend(self.group_tombstones(id));
         }
     }
 }

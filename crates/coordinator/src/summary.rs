@@ -1,8 +1,9 @@
 //! What the metrics show of a group. Reading it changes nothing.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use kalda_model::{Offset, TopicId};
+use kalda_model::{Offset, TopicId, WallMs};
 use kalda_protocol::stored::consumer_protocol::ConsumerProtocolAssignment;
 use kalda_protocol::stored::decode_versioned_lenient;
 
@@ -29,6 +30,17 @@ pub struct GroupSummary {
     pub shared: Vec<(TopicId, i32)>,
 }
 
+/// The groups that matter most, if the metrics cannot show all.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct GroupsInUse {
+    /// The groups with members, and the share groups.
+    pub active: Vec<String>,
+    /// Other groups, each with the time of its last commit.
+    pub idle: Vec<(Option<WallMs>, String)>,
+    /// The number of all groups.
+    pub count: usize,
+}
+
 /// A topic as members of the two group protocols get it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum AssignedTopic {
@@ -39,17 +51,40 @@ pub enum AssignedTopic {
 }
 
 impl GroupShard {
-    /// The ids of all groups.
+    /// The ids of the groups with members and of the share groups, and of the `idle_max` others that have committed last.
     #[must_use]
-    pub fn group_ids(&self) -> Vec<String> {
-        let groups = self.groups.keys().chain(self.consumers.keys());
-        groups.chain(self.shares.keys()).chain(self.streams.keys()).cloned().collect()
+    pub fn in_use(&self, idle_max: usize) -> GroupsInUse {
+        let mut found = GroupsInUse::default();
+        let mut idle = Vec::new();
+        for id in self.ids() {
+            if self.shares.contains_key(id) || self.has_members(id) {
+                found.active.push(id.to_owned());
+            } else {
+                idle.push((Reverse(self.offsets.last_commit_ms(id)), id));
+            }
+        }
+        found.count = found.active.len() + idle.len();
+        if idle.len() > idle_max {
+            idle.select_nth_unstable(idle_max);
+            idle.truncate(idle_max);
+        }
+        found.idle.extend(idle.into_iter().map(|(Reverse(at_ms), id)| (at_ms, id.to_owned())));
+        found
+    }
+
+    fn has_members(&self, id: &str) -> bool {
+        self.groups.get(id).is_some_and(|group| group.member_count() > 0)
+            || self.consumers.get(id).is_some_and(|group| !group.state.members.is_empty())
+            || self.streams.get(id).is_some_and(|group| !group.state.members.is_empty())
     }
 
     /// The group, if it still exists.
     #[must_use]
     pub fn summary(&self, id: &str) -> Option<GroupSummary> {
-        let (group_type, state, members, generation) = if let Some(group) = self.consumers.get(id) {
+        let dormant = self.dormant(id);
+        let (group_type, state, members, generation) = if let Some(dormant) = dormant {
+            (dormant.group_type(), "Empty", 0, dormant.generation())
+        } else if let Some(group) = self.consumers.get(id) {
             let state = &group.state;
             ("consumer", state.name(), state.members.len(), state.group.epoch)
         } else if let Some(group) = self.groups.get(id) {
@@ -65,7 +100,7 @@ impl GroupShard {
         let topics = topics.filter(|(topic, _)| !crate::offsets::is_hidden(topic));
         let offsets = topics.map(|(topic, partitions)| {
             let offsets = partitions.iter().map(|(index, it)| (*index, Offset(it.offset)));
-            (topic.clone(), offsets.collect())
+            (topic.to_string(), offsets.collect())
         });
         let shared = self.shares.get(id).into_iter().flat_map(|group| &group.state.group.topics);
         let shared = shared.flat_map(|(id, topic)| {
@@ -78,8 +113,8 @@ impl GroupShard {
             generation,
             offsets: offsets.collect(),
             assigned: self.assigned(id),
-            is_simple: group_type == "classic"
-                && self.groups.get(id).is_some_and(|it| it.is_simple()),
+            is_simple: dormant.is_some_and(|it| it.protocol_type().is_empty())
+                || self.groups.get(id).is_some_and(|it| it.is_simple()),
             shared: shared.collect(),
         })
     }

@@ -88,6 +88,20 @@ impl Budget {
 }
 
 impl Grant {
+    /// Its size in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Follows memory that has grown or shrunk, also beyond the limit. Wakes no call of [`Budget::take`].
+    pub fn resize(&mut self, bytes: usize) {
+        if bytes != self.bytes {
+            self.budget.used.fetch_add(bytes.wrapping_sub(self.bytes), SeqCst);
+            self.bytes = bytes;
+        }
+    }
+
     /// Keeps the grant until the last slice of `data` is dropped.
     #[must_use]
     pub fn attach(self, data: Bytes) -> Bytes {

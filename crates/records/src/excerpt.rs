@@ -22,6 +22,12 @@ pub struct RecordPlaces {
 }
 
 impl RecordPlaces {
+    /// The memory that it points to.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        self.header.capacity() + self.ends.capacity() * size_of::<(Offset, usize)>()
+    }
+
     /// Whether the batch with this header has its records without compression.
     #[must_use]
     pub fn can_cut(header: &[u8]) -> bool {

@@ -52,6 +52,7 @@ Their names begin with `kalda_` in `crates/protocol/src/messages/`.
 | ElectLeaders | 10000: leader epochs that a mirror raises | |
 | Envelope | | 10000: the end of the metadata log |
 | Fetch | 10000: a search, so that the leader leaves out batches without a match | |
+| ListGroups | 10000: only this group | |
 | ListPartitionReassignments | 10000: asks for the state of the balancer | 10000: that state |
 | WriteTxnMarkers | 10000: batches to import with their offsets. For each marker, 10000: the time of the decision | 10000: the results of the imports |
 ";

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kalda_extensions::calls::node::{COORDINATOR_MEMORY, COORDINATOR_PERCENT_MAX};
 use kalda_inspect::health::alerts::UNLOADED;
 use serde_json::{Value, json};
 
@@ -86,6 +87,7 @@ impl Rules {
         all.extend(tier(measured));
         all.extend(lost_records(measured));
         all.extend(producer_ids(measured));
+        all.extend(coordinator_memory(measured));
         all.extend(measured.unloaded.iter().map(unloaded));
         all.extend(measured.failed_jobs.iter().map(failed_job));
         self.groups.retain(|name, _| measured.groups.contains_key(name));
@@ -164,6 +166,15 @@ fn producer_ids(measured: &Measured) -> Option<Alert> {
     (percent > PERCENT_MAX).then(|| {
         let text = format!("producer ids use {percent:.0} % of producer.state.max.bytes, above which new producers are refused");
         Alert { is_critical: percent > 100.0, ..alert("ProducerIds", "", text, "doctor".to_owned()) }
+    })
+}
+
+fn coordinator_memory(measured: &Measured) -> Option<Alert> {
+    let percent = measured.coordinator_bytes / measured.coordinator_bytes_max * 100.0;
+    (percent >= COORDINATOR_PERCENT_MAX as f64).then(|| {
+        let text = format!("groups, transactional ids and share state use {percent:.0} % of their memory, above which new ones are refused");
+        let found = alert(COORDINATOR_MEMORY, "", text, "doctor".to_owned());
+        Alert { is_critical: percent >= 100.0, ..found.advising("This names the client:", "doctor") }
     })
 }
 
@@ -378,6 +389,15 @@ mod tests {
             format!("kalda_producer_state_bytes {used}\nkalda_producer_state_max_bytes 10\n")
         };
         assert_eq!(fires(4, |_| Measured::of(&page(9))), ["ProducerIds"]);
+        assert_eq!(fires(4, |_| Measured::of(&page(7))), [""; 0]);
+    }
+
+    #[test]
+    fn the_memory_of_coordinators_is_an_alert_before_its_limit() {
+        let page = |used| {
+            format!("kalda_coordinator_state_bytes {used}\nkalda_coordinator_state_max_bytes 10\n")
+        };
+        assert_eq!(fires(4, |_| Measured::of(&page(9))), [COORDINATOR_MEMORY]);
         assert_eq!(fires(4, |_| Measured::of(&page(7))), [""; 0]);
     }
 

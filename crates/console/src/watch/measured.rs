@@ -29,6 +29,9 @@ pub(super) struct Measured {
     /// The memory of producer ids, and its limit.
     pub(super) producer_bytes: f64,
     pub(super) producer_bytes_max: f64,
+    /// The same for the coordinators.
+    pub(super) coordinator_bytes: f64,
+    pub(super) coordinator_bytes_max: f64,
     /// The number of losses that wait for an operator, and the partition and offsets of the first.
     pub(super) losses: f64,
     pub(super) first_loss: String,
@@ -190,6 +193,8 @@ impl Measured {
                 }
                 "kalda_producer_state_bytes" => it.producer_bytes = value,
                 "kalda_producer_state_max_bytes" => it.producer_bytes_max = value,
+                "kalda_coordinator_state_bytes" => it.coordinator_bytes = value,
+                "kalda_coordinator_state_max_bytes" => it.coordinator_bytes_max = value,
                 "kalda_unaccepted_losses" => it.losses = value,
                 "kalda_loss_timestamp_seconds" if it.first_loss.is_empty() => {
                     it.first_loss =

@@ -151,6 +151,7 @@ impl Watch {
             NodeQuery::Activity
             | NodeQuery::TopicBytes
             | NodeQuery::RefusingPartitions
+            | NodeQuery::CoordinatorMemory
             | NodeQuery::RefusedConnection
             | NodeQuery::ShortDisks
             | NodeQuery::SlowDisks => Value::Null,

@@ -1,16 +1,14 @@
-//! DescribeGroups (v0–6) and the classic groups of ListGroups (v0–5).
+//! DescribeGroups (v0–6).
 
 use bytes::Bytes;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_groups::{DescribedGroup, DescribedGroupMember};
-use kalda_protocol::messages::list_groups::ListedGroup;
 
 use super::group::{ClassicGroup, GroupState};
 
 /// From this version on, a missing group is an error (KIP-1043).
 const NOT_FOUND_SINCE: i16 = 6;
 const DEAD: &str = "Dead";
-const TYPE: &str = "classic";
 
 /// The description of a missing group, or of a group with another protocol.
 pub(crate) fn describe_dead(group_id: &str, other_type: bool, api_version: i16) -> DescribedGroup {
@@ -28,24 +26,6 @@ pub(crate) fn describe_dead(group_id: &str, other_type: bool, api_version: i16) 
         });
     }
     described
-}
-
-/// The ListGroups entry of a group, if it matches the filters. An empty filter matches all groups.
-pub(crate) fn listed(
-    group: &ClassicGroup,
-    states: &[String],
-    types: &[String],
-) -> Option<ListedGroup> {
-    let state = group.state.name();
-    let passes = |filter: &[String], name: &str| {
-        filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
-    };
-    (passes(states, state) && passes(types, TYPE)).then(|| ListedGroup {
-        group_id: group.id.clone(),
-        protocol_type: group.protocol_type.clone().unwrap_or_default(),
-        group_state: state.to_owned(),
-        group_type: TYPE.to_owned(),
-    })
 }
 
 impl ClassicGroup {

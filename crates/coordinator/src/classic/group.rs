@@ -140,6 +140,16 @@ impl ClassicGroup {
         self.members.keys().chain(self.pending_joins.keys()).map(String::as_str)
     }
 
+    /// Whether the member has joined, or has got its id to do so.
+    pub(crate) fn expects(&self, member_id: &str) -> bool {
+        self.members.contains_key(member_id) || self.pending_joins.contains_key(member_id)
+    }
+
+    /// Empty for a simple group.
+    pub(crate) fn protocol_type(&self) -> &str {
+        self.protocol_type.as_deref().unwrap_or_default()
+    }
+
     pub(crate) fn generation(&self) -> i32 {
         self.generation
     }

@@ -72,10 +72,11 @@ impl Member {
                 .all(|((name, metadata), offer)| *name == offer.name && *metadata == offer.metadata)
     }
 
+    /// Copies the metadata, because a slice would keep the connection's whole buffer.
     pub(crate) fn offer(&mut self, protocols: &[JoinGroupRequestProtocol]) {
         self.protocols = protocols
             .iter()
-            .map(|protocol| (protocol.name.clone(), protocol.metadata.clone()))
+            .map(|protocol| (protocol.name.clone(), Bytes::copy_from_slice(&protocol.metadata)))
             .collect();
     }
 }

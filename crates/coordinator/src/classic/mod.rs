@@ -13,11 +13,12 @@ mod leave;
 mod member;
 mod migration;
 mod rebalance;
+mod size;
 mod static_member;
 mod sync;
 mod timers;
 
-pub(crate) use describe::{describe_dead, listed};
+pub(crate) use describe::describe_dead;
 pub(crate) use group::{CONSUMER, ClassicGroup, CommitKind, GroupState, Membership};
 pub(crate) use heartbeat::heartbeat_response;
 pub(crate) use join::{Join, MEMBER_ID_REQUIRED_SINCE, has_long_names, join_error};

@@ -50,6 +50,11 @@ pub(crate) struct ConsumerGroup {
 }
 
 impl ConsumerGroup {
+    /// The memory that the group points to.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.state.size_bytes() + Deadlines::<Partitions>::size_bytes(self.state.members.keys())
+    }
+
     pub(crate) fn next_deadline_ms(&self) -> Option<MonotonicMs> {
         self.deadlines.next_ms().into_iter().chain(self.regex_checks.due_ms()).min()
     }

@@ -11,6 +11,10 @@ use super::records::consumer_record;
 use super::views::Views;
 use crate::decision::CoordinatorRecord;
 use crate::members::{self, GroupState, Member, MemberState, Partitions, Protocol};
+use crate::size;
+
+/// What the coordinator keeps about the rights of a member.
+const RIGHTS_BYTES: usize = 250;
 
 /// What only consumer groups have.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -58,6 +62,28 @@ impl Protocol for Consumer {
 
     fn on_removed(&mut self, member: &str) {
         self.views.remove(member);
+    }
+
+    fn size_bytes(&self) -> usize {
+        let matched = self.regexes.values().map(|it| size::by_name::<()>(it.topics.iter()));
+        size::by_name::<ResolvedRegex>(self.regexes.keys()) + matched.sum::<usize>()
+    }
+
+    fn member_bytes(Member { metadata, current }: &ConsumerMember) -> usize {
+        let ConsumerGroupMemberMetadataValue { instance_id, rack_id, server_assignor, .. } =
+            metadata;
+        let optional = [instance_id, rack_id, server_assignor, &metadata.subscribed_topic_regex];
+        let classic = metadata.classic_member_metadata.as_ref();
+        let offered = classic.into_iter().flat_map(|classic| &classic.supported_protocols);
+        RIGHTS_BYTES
+            + optional.into_iter().map(|text| size::optional(text.as_ref())).sum::<usize>()
+            + size::text(&metadata.client_id)
+            + size::text(&metadata.client_host)
+            + size::names(&metadata.subscribed_topic_names)
+            + offered
+                .map(|it| size_of_val(it) + size::text(&it.name) + it.metadata.len())
+                .sum::<usize>()
+            + current.size_bytes()
     }
 
     fn record(group: &str, change: &Change) -> CoordinatorRecord {

@@ -15,6 +15,10 @@ impl Assigned for Partitions {
     fn is_empty(&self) -> bool {
         Self::is_empty(self)
     }
+
+    fn size_bytes(&self) -> usize {
+        crate::size::tree::<Self::Part>(self.len())
+    }
 }
 
 /// The partitions grouped by topic, or the tasks grouped by subtopology.

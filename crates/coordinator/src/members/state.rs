@@ -7,6 +7,7 @@ use std::fmt::Debug;
 use kalda_model::WallMs;
 
 use crate::decision::CoordinatorRecord;
+use crate::size::{self, free_if_empty};
 
 /// A protocol of groups. The type itself is the part of the state that only its groups have.
 pub(crate) trait Protocol: Clone + PartialEq + Debug + Default {
@@ -31,6 +32,12 @@ pub(crate) trait Protocol: Clone + PartialEq + Debug + Default {
     /// Called when a member is removed.
     fn on_removed(&mut self, _member: &str) {}
 
+    /// The memory that the protocol's own part points to.
+    fn size_bytes(&self) -> usize;
+
+    /// The same for a member, with its target.
+    fn member_bytes(member: &Member<Self>) -> usize;
+
     /// The record of a change.
     fn record(group: &str, change: &Change<Self>) -> CoordinatorRecord;
 }
@@ -53,6 +60,9 @@ pub(crate) trait Assigned: Clone + PartialEq + Debug + Default {
     type Part: Clone + Ord + Debug;
 
     fn is_empty(&self) -> bool;
+
+    /// The memory that it points to.
+    fn size_bytes(&self) -> usize;
 }
 
 /// The current assignment of a member that must revoke before others can have the same.
@@ -68,6 +78,13 @@ pub(crate) struct Current<A: Assigned> {
 }
 
 impl<A: Assigned> Current<A> {
+    /// The memory of the assignment, of a target of the same size, and of what is revoked.
+    pub(crate) fn size_bytes(&self) -> usize {
+        2 * self.assigned.size_bytes()
+            + self.revoking.size_bytes()
+            + size::tree::<(A::Part, i32)>(self.since.len())
+    }
+
     /// What the member must revoke, if there is anything.
     pub(crate) fn owed(&self) -> Option<&A> {
         Some(&self.revoking).filter(|revoking| !revoking.is_empty())
@@ -140,6 +157,7 @@ impl<P: Protocol> GroupState<P> {
             Change::Member(id, None) => {
                 self.members.remove(&id);
                 self.group.on_removed(&id);
+                free_if_empty(&mut self.members);
             }
             Change::TargetEpoch(value) => {
                 (self.target_epoch, self.targeted_at) =
@@ -150,6 +168,7 @@ impl<P: Protocol> GroupState<P> {
             }
             Change::Target(id, None) => {
                 self.targets.remove(&id);
+                free_if_empty(&mut self.targets);
             }
             // After compaction, this record may precede the member's metadata record.
             Change::Current(id, Some(current)) => {
@@ -161,6 +180,14 @@ impl<P: Protocol> GroupState<P> {
                 }
             }
         }
+    }
+
+    /// The memory that the group points to. A target counts as much as the member's current assignment.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.group.size_bytes()
+            + size::by_name::<Member<P>>(self.members.keys())
+            + size::by_name::<P::Target>(self.targets.keys())
+            + self.members.values().map(P::member_bytes).sum::<usize>()
     }
 
     pub(crate) fn target_of(&self, member: &str) -> P::Target {

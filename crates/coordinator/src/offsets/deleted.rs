@@ -56,7 +56,7 @@ impl OffsetStore {
                     None if is_hidden(name) => None,
                     _ => continue,
                 };
-                if home.as_ref() == Some(name) {
+                if home.as_deref() == Some(name) {
                     continue;
                 }
                 records.push(records::offset_tombstone(group, name, *index));
@@ -84,7 +84,7 @@ impl CommittedOffset {
         let value = OffsetCommitValue {
             offset: self.offset,
             leader_epoch: self.leader_epoch,
-            metadata: self.metadata.clone(),
+            metadata: self.metadata.to_string(),
             commit_timestamp: cx.wall_ms.0,
             // The version of the record with an expiry has no topic id.
             expire_timestamp: -1,

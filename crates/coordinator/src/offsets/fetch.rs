@@ -31,7 +31,7 @@ pub(crate) fn fetch(
                 partition_index: partition,
                 committed_offset: committed.offset,
                 committed_leader_epoch: committed.leader_epoch,
-                metadata: Some(committed.metadata.clone()),
+                metadata: Some(committed.metadata.to_string()),
                 error_code: ErrorCode::None.code(),
             },
             None => without_offset(partition, ErrorCode::None),
@@ -70,7 +70,7 @@ pub(crate) fn fetch(
                     own.map(|(&index, committed)| read(topic, index, Some(committed))),
                 );
                 (!partitions.is_empty()).then(|| OffsetFetchResponseTopics {
-                    name: topic.clone(),
+                    name: topic.to_string(),
                     partitions,
                     ..Default::default()
                 })

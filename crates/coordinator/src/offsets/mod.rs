@@ -11,6 +11,7 @@ mod fetch;
 mod requests;
 mod seek;
 mod shrunk;
+mod table;
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ use kalda_model::{Offset, ProducerId, Uuid, WallMs};
 use kalda_protocol::stored::group::{OffsetCommitKey, OffsetCommitValue};
 
 use crate::decision::CoordinatorRecord;
-use crate::records;
+use crate::{records, size};
 
 pub(crate) use commit::{commit, txn_commit};
 pub(crate) use delete::delete;
@@ -27,6 +28,11 @@ pub(crate) use expiry::{Expiry, ExpiryRule, expired};
 pub(crate) use fetch::fetch;
 pub use requests::FetchOffsets;
 pub(crate) use seek::RemovedClients;
+use table::{Place, Table, TopicOffsets};
+
+/// What an open transaction costs beside its offsets: its entry, and the first node of its table.
+const TRANSACTION_BYTES: usize =
+    size::entry::<(ProducerId, Table)>() + size::tree::<(Box<str>, TopicOffsets)>(1);
 
 /// A committed offset. The record with the higher log offset wins.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,7 +41,7 @@ pub(crate) struct CommittedOffset {
     pub(crate) record_offset: Offset,
     pub(crate) offset: i64,
     pub(crate) leader_epoch: i32,
-    pub(crate) metadata: String,
+    pub(crate) metadata: Box<str>,
     pub(crate) commit_timestamp_ms: WallMs,
     /// Set if the commit had its own retention time.
     pub(crate) expire_timestamp_ms: Option<WallMs>,
@@ -43,18 +49,37 @@ pub(crate) struct CommittedOffset {
     pub(crate) topic_id: Uuid,
 }
 
-/// Offsets by topic and partition.
-pub(crate) type TopicOffsets = BTreeMap<String, BTreeMap<i32, CommittedOffset>>;
-
 /// The offsets of all groups of a shard.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub(crate) struct OffsetStore {
-    committed: BTreeMap<String, TopicOffsets>,
-    /// Offsets of open transactions, by producer and group. Empty maps are removed.
-    pending: BTreeMap<ProducerId, BTreeMap<String, TopicOffsets>>,
+    committed: Table,
+    /// Offsets of open transactions, by producer. Empty tables are removed.
+    pending: BTreeMap<ProducerId, Table>,
+    /// The memory of all pending tables.
+    pending_bytes: usize,
 }
 
 impl OffsetStore {
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.committed.size_bytes() + self.pending_bytes + self.pending.len() * TRANSACTION_BYTES
+    }
+
+    /// The memory of a group's committed offsets.
+    pub(crate) fn group_bytes(&self, group: &str) -> usize {
+        self.committed.group_bytes(group)
+    }
+
+    /// The groups with committed offsets.
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &str> {
+        self.committed.iter().map(|(group, _)| group)
+    }
+
+    /// When the group has committed last.
+    pub(crate) fn last_commit_ms(&self, group: &str) -> Option<WallMs> {
+        let offsets = self.of_group(group)?.values().flat_map(|partitions| partitions.values());
+        offsets.map(|committed| committed.commit_timestamp_ms).max()
+    }
+
     pub(crate) fn of_group(&self, group: &str) -> Option<&TopicOffsets> {
         self.committed.get(group)
     }
@@ -83,7 +108,7 @@ impl OffsetStore {
     }
 
     pub(crate) fn has_offsets(&self, group: &str) -> bool {
-        self.committed.contains_key(group)
+        self.committed.get(group).is_some()
     }
 
     fn pending_of_group(&self, group: &str) -> impl Iterator<Item = &TopicOffsets> {
@@ -95,54 +120,53 @@ impl OffsetStore {
     pub(crate) fn replay(
         &mut self,
         offset: Offset,
-        key: OffsetCommitKey,
+        key: &OffsetCommitKey,
         value: Option<OffsetCommitValue>,
     ) {
-        match value {
-            Some(value) => {
-                let topics = self.committed.entry(key.group).or_default();
-                settle(topics, key.topic, key.partition, CommittedOffset::new(offset, value));
-            }
-            None => {
-                remove(&mut self.committed, &key);
-                for groups in self.pending.values_mut() {
-                    remove(groups, &key);
-                }
-                self.pending.retain(|_, groups| !groups.is_empty());
-            }
+        let place = Place::of(key);
+        if let Some(value) = value {
+            return self.committed.put(place, CommittedOffset::new(offset, value));
         }
+        self.committed.remove(place);
+        self.pending.retain(|_, table| {
+            self.pending_bytes -= table.size_bytes();
+            table.remove(place);
+            self.pending_bytes += table.size_bytes();
+            !table.is_empty()
+        });
     }
 
-    /// Applies a record of a transaction. It takes effect when the transaction commits.
+    /// Applies an offset of a transaction. It takes effect when the transaction commits.
     pub(crate) fn replay_transactional(
         &mut self,
         producer: ProducerId,
         offset: Offset,
-        key: OffsetCommitKey,
-        value: Option<OffsetCommitValue>,
+        key: &OffsetCommitKey,
+        value: OffsetCommitValue,
     ) {
-        // Coordinators never write tombstones in a transaction. If the log contains one, it deletes
-        // the offset immediately.
-        let Some(value) = value else { return self.replay(offset, key, None) };
-        let topics = self.pending.entry(producer).or_default().entry(key.group).or_default();
-        settle(topics, key.topic, key.partition, CommittedOffset::new(offset, value));
+        self.put_pending(producer, Place::of(key), CommittedOffset::new(offset, value));
     }
 
     /// Ends a producer's transaction. A committed offset takes effect unless a later record
     /// replaced it, from a plain commit or from another transaction.
-    pub(crate) fn replay_marker(&mut self, producer: ProducerId, outcome: Outcome) {
-        let Some(groups) = self.pending.remove(&producer) else { return };
-        if outcome == Outcome::Aborted {
-            return;
-        }
-        for (group, pending) in groups {
-            let topics = self.committed.entry(group).or_default();
-            for (topic, partitions) in pending {
-                for (partition, committed) in partitions {
-                    settle(topics, topic.clone(), partition, committed);
-                }
+    pub(crate) fn replay_marker(&mut self, producer: ProducerId, at: Offset, outcome: Outcome) {
+        let Some(table) = self.pending.remove(&producer) else { return };
+        self.pending_bytes -= table.size_bytes();
+        for (place, offset) in table.offsets() {
+            if offset.record_offset > at {
+                // An earlier pass of the load has replayed a later transaction.
+                self.put_pending(producer, place, offset.clone());
+            } else if outcome == Outcome::Committed {
+                self.committed.put(place, offset.clone());
             }
         }
+    }
+
+    fn put_pending(&mut self, producer: ProducerId, place: Place<'_>, offset: CommittedOffset) {
+        let table = self.pending.entry(producer).or_default();
+        self.pending_bytes -= table.size_bytes();
+        table.put(place, offset);
+        self.pending_bytes += table.size_bytes();
     }
 
     /// Tombstones for all offsets of a group, committed and pending.
@@ -150,7 +174,7 @@ impl OffsetStore {
         let mut partitions = std::collections::BTreeSet::new();
         for topics in self.committed.get(group).into_iter().chain(self.pending_of_group(group)) {
             for (topic, offsets) in topics {
-                partitions.extend(offsets.keys().map(|partition| (topic.as_str(), *partition)));
+                partitions.extend(offsets.keys().map(|partition| (&**topic, *partition)));
             }
         }
         partitions
@@ -162,11 +186,11 @@ impl OffsetStore {
     /// Tombstones for the offsets of all groups for a deleted topic. Those of its `successor` under that name stay.
     fn delete_topic(&self, topic: &str, successor: Option<Uuid>) -> Vec<CoordinatorRecord> {
         let mut partitions = std::collections::BTreeSet::new();
-        let pending = self.pending.values().flatten();
+        let pending = self.pending.values().flat_map(Table::iter);
         for (group, topics) in self.committed.iter().chain(pending) {
             let offsets = topics.get(topic).into_iter().flatten();
             let offsets = offsets.filter(|(_, committed)| Some(committed.topic_id) != successor);
-            partitions.extend(offsets.map(|(partition, _)| (group.as_str(), *partition)));
+            partitions.extend(offsets.map(|(partition, _)| (group, *partition)));
         }
         partitions
             .into_iter()
@@ -193,37 +217,11 @@ impl CommittedOffset {
             record_offset,
             offset: value.offset,
             leader_epoch: value.leader_epoch,
-            metadata: value.metadata,
+            metadata: value.metadata.into(),
             commit_timestamp_ms: WallMs(value.commit_timestamp),
             expire_timestamp_ms: (value.expire_timestamp != -1)
                 .then_some(WallMs(value.expire_timestamp)),
             topic_id: value.topic_id,
         }
-    }
-}
-
-/// Applies an offset unless the current one has a higher log offset. Live processing and loading
-/// use the same rule.
-fn settle(topics: &mut TopicOffsets, topic: String, partition: i32, candidate: CommittedOffset) {
-    let partitions = topics.entry(topic).or_default();
-    match partitions.get(&partition) {
-        Some(standing) if standing.record_offset >= candidate.record_offset => {}
-        _ => {
-            partitions.insert(partition, candidate);
-        }
-    }
-}
-
-/// Removes an offset, and the maps that become empty.
-fn remove(groups: &mut BTreeMap<String, TopicOffsets>, key: &OffsetCommitKey) {
-    let Some(topics) = groups.get_mut(&key.group) else { return };
-    if let Some(partitions) = topics.get_mut(&key.topic) {
-        partitions.remove(&key.partition);
-        if partitions.is_empty() {
-            topics.remove(&key.topic);
-        }
-    }
-    if topics.is_empty() {
-        groups.remove(&key.group);
     }
 }

@@ -2,7 +2,7 @@
 //! of the group.
 
 use kalda_metadata::Image;
-use kalda_model::{ProducerEpoch, ProducerId};
+use kalda_model::{ProducerEpoch, ProducerId, Uuid};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
 use kalda_protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
@@ -14,10 +14,12 @@ use kalda_protocol::messages::txn_offset_commit::{
 use crate::classic::{CommitKind, Membership};
 use crate::consumer::ConsumerGroup;
 use crate::decision::Decision;
+use crate::group_request::GroupRequest;
 use crate::members::OffsetRequest;
 use crate::records::NAME_BYTES_MAX;
-use crate::request::{Asked, ShardRequest, ShardResponse, fail};
+use crate::request::{Asked, Growth, ShardResponse, fail};
 use crate::shard::GroupShard;
+use crate::size;
 use crate::streams::StreamsGroup;
 
 /// From this version on, OffsetCommit can return GROUP_ID_NOT_FOUND.
@@ -36,10 +38,22 @@ pub struct FetchOffsets {
     pub require_stable: bool,
 }
 
-impl ShardRequest<GroupShard> for OffsetCommitRequest {
+impl GroupRequest for OffsetCommitRequest {
     type Response = OffsetCommitResponse;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, OffsetCommitResponse>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    fn growth_in(&self, shard: &GroupShard) -> Growth {
+        let offsets = self.topics.iter().flat_map(|topic| {
+            let all = topic.partitions.iter();
+            all.map(|one| (&*topic.name, one.partition_index, one.committed_metadata.as_deref()))
+        });
+        shard.growth_by_commit(&self.group_id, self.generation_id_or_member_epoch, offsets)
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, OffsetCommitResponse>) -> Decision {
         if self.kalda_removes_members && shard.is_of_consumers(&self.group_id) {
             return shard.seek(&self, &asked);
         }
@@ -86,10 +100,22 @@ impl ShardResponse for OffsetCommitResponse {
     }
 }
 
-impl ShardRequest<GroupShard> for TxnOffsetCommitRequest {
+impl GroupRequest for TxnOffsetCommitRequest {
     type Response = TxnOffsetCommitResponse;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, TxnOffsetCommitResponse>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    fn growth_in(&self, shard: &GroupShard) -> Growth {
+        let offsets = self.topics.iter().flat_map(|topic| {
+            let all = topic.partitions.iter();
+            all.map(|one| (&*topic.name, one.partition_index, one.committed_metadata.as_deref()))
+        });
+        shard.growth_by_commit(&self.group_id, self.generation_id, offsets)
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, TxnOffsetCommitResponse>) -> Decision {
         let sender = Membership {
             member_id: &self.member_id,
             instance_id: self.group_instance_id.as_deref(),
@@ -129,10 +155,14 @@ impl ShardResponse for TxnOffsetCommitResponse {
     }
 }
 
-impl ShardRequest<GroupShard> for FetchOffsets {
+impl GroupRequest for FetchOffsets {
     type Response = OffsetFetchResponseGroup;
 
-    fn decide(
+    fn group_id(&self) -> &str {
+        &self.group.group_id
+    }
+
+    fn handle(
         self,
         shard: &mut GroupShard,
         asked: Asked<'_, OffsetFetchResponseGroup>,
@@ -173,10 +203,14 @@ impl ShardResponse for OffsetFetchResponseGroup {
     }
 }
 
-impl ShardRequest<GroupShard> for OffsetDeleteRequest {
+impl GroupRequest for OffsetDeleteRequest {
     type Response = OffsetDeleteResponse;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, OffsetDeleteResponse>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, OffsetDeleteResponse>) -> Decision {
         let id = &self.group_id;
         let (classic, consumers) = (shard.groups.get(id), shard.consumers.get(id));
         let streams = shard.streams.get(id);
@@ -239,6 +273,29 @@ impl Committers<'_> {
 }
 
 impl GroupShard {
+    /// A commit adds nothing if it replaces offsets, and their metadata gets no longer.
+    fn growth_by_commit<'a>(
+        &self,
+        id: &str,
+        generation: i32,
+        offsets: impl Iterator<Item = (&'a str, i32, Option<&'a str>)>,
+    ) -> Growth {
+        // The member of a missing group must learn that.
+        if generation >= 0 && !self.exists(id) {
+            return Growth::None;
+        }
+        let mut growth = Growth::None;
+        for (topic, index, metadata) in offsets {
+            let Some(known) = self.offsets.find(id, topic, Uuid::ZERO, index) else {
+                return self.growth_by_addition(id);
+            };
+            if size::text(metadata.unwrap_or_default()) > size::text(&known.metadata) {
+                growth = Growth::Change;
+            }
+        }
+        growth
+    }
+
     /// `others` is the result for groups whose members assign the partitions themselves.
     fn committers<'a>(
         &'a self,

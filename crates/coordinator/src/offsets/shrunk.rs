@@ -17,7 +17,7 @@ use crate::shard::GroupShard;
 impl GroupShard {
     /// Moves the offsets of all groups, after a shrink, an undeletion or a purge.
     pub fn on_topics_replaced(&mut self, cx: &Context<'_>) -> Decision {
-        let groups = self.offsets.committed.keys();
+        let groups = self.offsets.groups();
         let records = groups.flat_map(|group| self.moved_offsets(group, cx)).collect();
         Decision { records, after: self.last_replayed, ..Decision::default() }
     }
@@ -71,8 +71,9 @@ fn moved(
     topic: &TopicImage,
     shrunk: &Shrunk,
 ) -> Vec<CoordinatorRecord> {
-    let (own, staged) = (&offsets[&*topic.name], offsets.get(&shrunk.staging));
     let mut records = Vec::new();
+    let Some(own) = offsets.get(&*topic.name) else { return records };
+    let staged = offsets.get(&*shrunk.staging);
     let Some(any_old) = own.values().find(|it| it.topic_id != topic.id) else { return records };
     let has_read_all = (0..)
         .zip(&shrunk.read_ends)
@@ -103,7 +104,7 @@ fn moved(
         let value = OffsetCommitValue {
             offset,
             leader_epoch: -1,
-            metadata: committed.map(|it| it.metadata.clone()).unwrap_or_default(),
+            metadata: committed.map(|it| it.metadata.to_string()).unwrap_or_default(),
             commit_timestamp: like.commit_timestamp_ms.0,
             // The version of the record with an expiry has no topic id.
             expire_timestamp: -1,

@@ -11,7 +11,8 @@ use super::state::{StreamsMember, StreamsState};
 use super::tasks::{Assignment, wire};
 use super::{StreamsGroup, topology};
 use crate::decision::Decision;
-use crate::request::{Asked, ShardRequest, ShardResponse, fail};
+use crate::group_request::GroupRequest;
+use crate::request::{Asked, ShardResponse, fail};
 use crate::shard::GroupShard;
 
 /// From this version on, the response has the description of the topology and the assignor.
@@ -28,10 +29,14 @@ pub struct DescribeStreamsGroup {
     pub with_topology_description: bool,
 }
 
-impl ShardRequest<GroupShard> for DescribeStreamsGroup {
+impl GroupRequest for DescribeStreamsGroup {
     type Response = DescribedGroup;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, DescribedGroup>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, DescribedGroup>) -> Decision {
         let id = self.group;
         let described = match shard.streams.get(&id) {
             Some(group) => {

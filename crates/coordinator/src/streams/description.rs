@@ -17,18 +17,27 @@ use kalda_protocol::stored::group::StreamsGroupTopologyValue;
 use super::StreamsGroup;
 use super::draft::Draft;
 use crate::decision::{Decision, Turn};
+use crate::group_request::GroupRequest;
 use crate::refusal::{Refusal, not_a_member};
-use crate::request::{Asked, ShardRequest, ShardResponse, fail};
+use crate::request::{Asked, Growth, ShardResponse, fail};
 use crate::shard::GroupShard;
 
 /// The most memory for the names of one description. The record of the topology must be smaller than
 /// `max.message.bytes`, so larger ones are not kept.
 const NAME_BYTES_MAX: usize = 256 << 10;
 
-impl ShardRequest<GroupShard> for Request {
+impl GroupRequest for Request {
     type Response = Response;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, Response>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    fn growth_in(&self, shard: &GroupShard) -> Growth {
+        shard.growth_by_addition(&self.group_id)
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, Response>) -> Decision {
         let mut turn = Turn::new(asked.cx, &shard.settings, shard.last_replayed);
         let invalid = |text: &str| Err((ErrorCode::InvalidRequest, text.to_owned()));
         let response = match shard.streams.get_mut(&self.group_id) {

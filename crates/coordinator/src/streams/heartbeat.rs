@@ -20,10 +20,11 @@ use super::topology::{self, Configured};
 use super::{StreamsGroup, endpoints, reconcile};
 use crate::classic::GroupState;
 use crate::decision::{Context, Decision, Turn};
+use crate::group_request::{Beat, GroupRequest};
 use crate::members::MemberState;
 use crate::records;
 use crate::refusal::{Refusal, not_a_member};
-use crate::request::{Asked, Caller, ReplyTo, ShardRequest, ShardResponse, fail};
+use crate::request::{Asked, Caller, Growth, ReplyTo, ShardResponse, fail};
 use crate::shard::GroupShard;
 
 /// From this version on, clients know the status for missing tags (KAFKA-20744).
@@ -48,10 +49,23 @@ impl ShardResponse for StreamsHeartbeat {
     }
 }
 
-impl ShardRequest<GroupShard> for Request {
+impl GroupRequest for Request {
     type Response = StreamsHeartbeat;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, StreamsHeartbeat>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    fn growth_in(&self, shard: &GroupShard) -> Growth {
+        shard.growth_by_heartbeat(Beat {
+            group: &self.group_id,
+            member: &self.member_id,
+            epoch: self.member_epoch,
+            describes_member: self.topology.is_some() || self.client_tags.is_some(),
+        })
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, StreamsHeartbeat>) -> Decision {
         shard.streams_heartbeat(asked.to, asked.caller, self, asked.cx)
     }
 }

@@ -61,6 +61,11 @@ pub(crate) struct StreamsGroup {
 }
 
 impl StreamsGroup {
+    /// The memory that the group points to.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.state.size_bytes() + Deadlines::<Assignment>::size_bytes(self.state.members.keys())
+    }
+
     pub(crate) fn next_deadline_ms(&self) -> Option<MonotonicMs> {
         self.deadlines.next_ms()
     }

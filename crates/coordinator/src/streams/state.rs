@@ -9,6 +9,7 @@ use super::tasks::{Assignment, Task};
 use crate::assignment_interval::FIRST_EPOCH;
 use crate::decision::CoordinatorRecord;
 use crate::members::{self, Assigned, GroupState, Member, MemberState, Protocol};
+use crate::size;
 
 /// What only streams groups have.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -45,6 +46,15 @@ impl Protocol for Streams {
         matches!(change, StreamsChange::Metadata(None) | StreamsChange::Topology(None))
     }
 
+    fn size_bytes(&self) -> usize {
+        size::decoded(&self.metadata) + self.topology.as_ref().map_or(0, size::decoded)
+    }
+
+    /// The offsets that the member reports count as one more assignment.
+    fn member_bytes(Member { metadata, current }: &StreamsMember) -> usize {
+        size::decoded(metadata) + current.size_bytes() + current.assigned.size_bytes()
+    }
+
     fn record(group: &str, change: &Change) -> CoordinatorRecord {
         streams_record(group, change)
     }
@@ -55,6 +65,11 @@ impl Assigned for Assignment {
 
     fn is_empty(&self) -> bool {
         Self::is_empty(self)
+    }
+
+    fn size_bytes(&self) -> usize {
+        let of = |len: usize| size::tree::<Task>(len) + len * size::block(1);
+        self.kinds().into_iter().map(|tasks| of(tasks.len())).sum()
     }
 }
 

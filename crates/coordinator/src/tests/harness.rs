@@ -10,6 +10,7 @@ use kalda_protocol::ErrorCode;
 use kalda_protocol::stored::MetadataRecord;
 use kalda_protocol::stored::metadata::{PartitionRecord, TopicRecord};
 
+use crate::dormant::Dormant;
 use crate::{
     Asked, Caller, Context, Coordinator, CoordinatorRecord, Decision, GroupSettings, GroupShard,
     Reply, ReplyTo, ShardRequest, Token,
@@ -21,6 +22,14 @@ pub(super) enum Entry {
     Plain(CoordinatorRecord),
     Transactional(ProducerId, CoordinatorRecord),
     Marker(ProducerId, bool),
+}
+
+impl Entry {
+    /// By the last letter of the group id, which follows the type and the length in each key. A marker is in all passes.
+    fn pass(&self) -> Option<u8> {
+        let (Self::Plain(record) | Self::Transactional(_, record)) = self else { return None };
+        Some(record.key.get(3 + usize::from(record.key[3]))? % 2)
+    }
 }
 
 pub(super) struct Harness {
@@ -165,6 +174,8 @@ impl Harness {
                 None => Entry::Plain(record.clone()),
             });
         }
+        self.shard.settle();
+        self.shard.assert_measured();
         self.on_responses(&decision.responses);
     }
 
@@ -179,23 +190,41 @@ impl Harness {
         }
     }
 
-    /// A shard that has loaded the log, as on another broker.
+    /// A shard that has loaded the log, as on another broker. It takes every second group in a second pass, as a broker
+    /// that is short of memory does.
     pub(super) fn reloaded(&self) -> GroupShard {
         let mut shard = GroupShard::new(self.settings.clone());
-        for (index, entry) in self.log.iter().enumerate() {
-            replay(&mut shard, index, entry);
+        for pass in 0..2 {
+            for (index, entry) in self.log.iter().enumerate() {
+                if entry.pass().is_none_or(|own| own == pass) {
+                    replay(&mut shard, index, entry);
+                    // After compaction, a batch can end anywhere.
+                    if index % 7 == self.log.len() % 7 {
+                        shard.settle();
+                    }
+                }
+            }
         }
         let _empty =
             shard.on_loaded(&context(self.now_ms, self.wall_ahead_ms, &self.image, &|| {
                 panic!("loading adds no members")
             }));
+        shard.settle();
         shard
     }
 
     /// The loaded state must equal the live state.
     pub(super) fn assert_reload_equals_live(&self) {
-        let reloaded = self.reloaded();
+        let mut reloaded = self.reloaded();
+        // A join phase keeps a group awake, and is not logged.
+        self.shard.groups.keys().for_each(|id| reloaded.wake(id));
         assert_eq!(self.shard.offsets, reloaded.offsets);
+        // A simple group without offsets has no record.
+        let dormant = |shard: &GroupShard| {
+            let logged = shard.all_dormant().filter(|(_, dormant)| *dormant != Dormant::Simple);
+            Vec::from_iter(logged.map(|(id, dormant)| (id.to_owned(), dormant)))
+        };
+        assert_eq!(dormant(&self.shard), dormant(&reloaded));
         let live: Vec<_> = self.shard.logged_groups().collect();
         let loaded: Vec<_> = reloaded.logged_groups().collect();
         assert_eq!(live, loaded);

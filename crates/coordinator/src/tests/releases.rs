@@ -10,8 +10,13 @@ const EXPLICIT_NULL: &[u8] = &[1, 0, 1, 0];
 
 /// Sends a heartbeat. Returns the records that it caused.
 fn beat(harness: &mut Harness, token: u64, request: ConsumerGroupHeartbeatRequest) -> Vec<Vec<u8>> {
-    let caller =
-        Caller { client_id: "c".into(), client_host: "/::1".into(), api_version: 1, topics: None };
+    let caller = Caller {
+        user: "u".into(),
+        client_id: "c".into(),
+        client_host: "/::1".into(),
+        api_version: 1,
+        topics: None,
+    };
     let before = harness.log.len();
     harness.request(Token(token), &caller, request);
     let new = harness.log[before..].iter().map(|entry| match entry {

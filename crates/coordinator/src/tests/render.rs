@@ -331,7 +331,7 @@ fn described(group: &DescribedGroup) -> String {
     )
 }
 
-fn list(listed: &Result<Vec<ListedGroup>, ErrorCode>) -> String {
+fn list(listed: &Result<crate::ListedGroups, ErrorCode>) -> String {
     let row = |group: &ListedGroup| {
         format!(
             "{}/{}/{}/{}",
@@ -339,7 +339,7 @@ fn list(listed: &Result<Vec<ListedGroup>, ErrorCode>) -> String {
         )
     };
     match listed {
-        Ok(groups) => format!("list [{}]", words(groups.iter().map(row))),
+        Ok(listed) => format!("list [{}]", words(listed.groups.iter().map(row))),
         Err(refused) => format!("list {}", error(refused.code())),
     }
 }

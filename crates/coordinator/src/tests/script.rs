@@ -32,7 +32,7 @@ use super::harness::{AnyRequest, Entry, Harness, any, eager};
 use super::render;
 use crate::{
     Caller, Coordinator, Decision, DeleteGroup, DescribeConsumerGroup, DescribeGroup, FetchOffsets,
-    MigrationPolicy, Token, TopicRights,
+    Growth, MigrationPolicy, ShardRequest, Token, TopicRights,
 };
 
 const TOPICS: &[(&str, i32)] = &[("logs", 4), ("clicks", 2)];
@@ -55,6 +55,54 @@ fn scripts_produce_the_expected_results() {
             assert_eq!(actual, written, "{name}; KALDA_REWRITE=1 updates the expected results");
         }
     }
+}
+
+/// The scripts end with an abandoned group, whose id is as long as a UUID with a prefix.
+#[test]
+fn an_abandoned_group_of_any_protocol_takes_less_than_500_bytes() {
+    for script in [
+        "commit s1 ID logs-0=1",
+        "join a1 ID v=3 protocols=range:@logs\nwait 3000\nsync a2 ID member=c-1 generation=1 assign=c-1:A\n\
+         commit a3 ID member=c-1 generation=1 logs-0=5\nleave a4 ID members=c-1",
+        "consumer a1 ID member=a topics=logs\ncommit a2 ID member=a generation=2 logs-0=5\nwait 60000",
+    ] {
+        let id = "lambda-0b1f3c52-6c1e-4f0a-9d57-2f6f6d1c8e90";
+        let mut run = Run::new();
+        script.replace("ID", id).lines().for_each(|line| run.event(&Line::new(line)));
+        for mut shard in [run.harness.reloaded(), run.harness.shard] {
+            assert_eq!(shard.summary(id).unwrap().offsets.len(), 1, "{}", run.out);
+            let bytes = shard.settle();
+            assert!((200..500).contains(&bytes), "{bytes} bytes after {script}");
+        }
+    }
+}
+
+#[test]
+fn only_what_a_group_lacks_counts_as_its_growth() {
+    let mut run = Run::new();
+    run.event(&Line::new("consumer a1 g member=a topics=logs"));
+    run.event(&Line::new("commit s1 simple logs-0=1"));
+    let shard = &run.harness.shard;
+    let addition = |id| Growth::Addition { held_bytes: shard.group_bytes(id) };
+    let beat = |id: &str, line| consumer(id.to_owned(), &Line::new(line)).growth(shard);
+    assert_eq!(beat("new", "member=a topics=logs"), Growth::New);
+    assert_eq!(beat("simple", "member=a topics=logs"), addition("simple"));
+    assert_eq!(beat("g", "member=b topics=logs"), addition("g"));
+    assert_eq!(beat("g", "member=a epoch=2 topics=clicks"), Growth::Change);
+    assert_eq!(beat("g", "member=a epoch=2"), Growth::None);
+    assert_eq!(beat("g", "member=a epoch=-1"), Growth::None);
+    let commit = |id: &str, partition_index| {
+        let partitions =
+            vec![OffsetCommitRequestPartition { partition_index, ..Default::default() }];
+        let topic =
+            OffsetCommitRequestTopic { name: "logs".to_owned(), partitions, ..Default::default() };
+        OffsetCommitRequest { group_id: id.to_owned(), topics: vec![topic], ..Default::default() }
+            .growth(shard)
+    };
+    assert_eq!(
+        [commit("new", 0), commit("simple", 1), commit("simple", 0)],
+        [Growth::New, addition("simple"), Growth::None]
+    );
 }
 
 /// The topics that each subject may describe.
@@ -234,6 +282,7 @@ impl Run {
                     line.text
                 );
                 let caller = Caller {
+                    user: "u".into(),
                     client_id: line.optional("client").unwrap_or_else(|| "c".to_owned()),
                     client_host: "/127.0.0.1".to_owned(),
                     api_version: line.number("v", default_version(verb)),
@@ -302,9 +351,13 @@ fn request(verb: &str, line: &Line<'_>) -> AnyRequest {
             members: line.list("members").into_iter().map(identity).collect(),
         }),
         "describe" => any(DescribeGroup(group_id())),
-        "list" => any(ListGroupsRequest {
-            states_filter: line.list("states").into_iter().map(str::to_owned).collect(),
-            types_filter: line.list("types").into_iter().map(str::to_owned).collect(),
+        "list" => any(crate::ListGroups {
+            bytes_max: usize::MAX,
+            request: ListGroupsRequest {
+                kalda_group: String::new(),
+                states_filter: line.list("states").into_iter().map(str::to_owned).collect(),
+                types_filter: line.list("types").into_iter().map(str::to_owned).collect(),
+            },
         }),
         "delete" => any(DeleteGroup(group_id())),
         "consumer-describe" => any(DescribeConsumerGroup(group_id())),

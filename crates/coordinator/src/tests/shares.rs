@@ -21,8 +21,13 @@ impl Group {
 
     fn ask<R: ShardRequest<GroupShard>>(&mut self, request: R) -> R::Response {
         let client_host = "/127.0.0.1".to_owned();
-        let caller =
-            Caller { client_id: "c".to_owned(), client_host, api_version: 1, topics: None };
+        let caller = Caller {
+            user: "u".into(),
+            client_id: "c".to_owned(),
+            client_host,
+            api_version: 1,
+            topics: None,
+        };
         self.next_token += 1;
         let mut decision = self.harness.request(Token(self.next_token), &caller, request);
         self.harness.assert_reload_equals_live();
@@ -165,4 +170,18 @@ fn deleted_topics_are_forgotten() {
     group.harness.assert_reload_equals_live();
     assert_eq!(words(&group.heartbeat("a", 2, None)), "4 2[0]");
     assert_eq!(group.harness.shard.shares["g"].state.group.topics.len(), 1);
+}
+
+#[test]
+fn a_group_expires_only_without_members_and_topics() {
+    const WEEK_MS: i64 = 7 * 86_400_000;
+    let mut group = Group::new(&[("jobs", 1)]);
+    let first = group.heartbeat("a", 0, Some(&["jobs"]));
+    group.initialized(&first);
+    group.harness.pass_until(2 * WEEK_MS, |_, _| {});
+    assert!(group.harness.shard.exists("g"));
+    group.harness.delete_topic("jobs");
+    group.harness.pass_until(3 * WEEK_MS, |_, _| {});
+    assert!(!group.harness.shard.exists("g"));
+    group.harness.assert_reload_equals_live();
 }

@@ -101,6 +101,7 @@ impl Group {
     pub(super) fn ask<R: ShardRequest<GroupShard>>(&mut self, request: R) -> R::Response {
         let client_host = "/127.0.0.1".to_owned();
         let caller = Caller {
+            user: "u".into(),
             client_id: "c".to_owned(),
             client_host,
             api_version: self.api_version,
@@ -540,7 +541,13 @@ fn an_empty_group_changes_its_protocol() {
     group.send(beat("a", -1));
     assert!(group.harness.shard.offsets.has_offsets("g"));
     let client_host = "/127.0.0.1".to_owned();
-    let caller = Caller { client_id: "c".to_owned(), client_host, api_version: 3, topics: None };
+    let caller = Caller {
+        user: "u".into(),
+        client_id: "c".to_owned(),
+        client_host,
+        api_version: 3,
+        topics: None,
+    };
     group.harness.request(Token(1_000), &caller, classic);
     assert!(group.harness.shard.streams.is_empty());
     assert_eq!(group.send(join("a")), "GroupIdNotFound", "the classic group has a member");

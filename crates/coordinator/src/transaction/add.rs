@@ -8,7 +8,7 @@ use super::TransactionShard;
 use super::request::TransactionRequest;
 use super::state::{State, Transaction, is_marker_epoch};
 use crate::decision::{Context, Decision, TopicPartitions};
-use crate::request::ShardResponse;
+use crate::request::{Growth, ShardResponse};
 
 /// Adds partitions to a transaction, or verifies that they belong to it.
 #[derive(Clone, Debug, PartialEq)]
@@ -36,6 +36,10 @@ impl TransactionRequest for AddPartitions {
 
     fn transactional_id(&self) -> &str {
         &self.transactional_id
+    }
+
+    fn growth_in(&self, _shard: &TransactionShard) -> Growth {
+        if self.verify_only { Growth::None } else { Growth::Change }
     }
 
     fn attempt(

@@ -10,7 +10,7 @@ use super::state::{State, Transaction, is_exhausted};
 use super::{TransactionShard, server_version};
 use crate::decision::{Context, Decision};
 use crate::records::NAME_BYTES_MAX;
-use crate::request::ShardResponse;
+use crate::request::{Growth, ShardResponse};
 
 /// The producer id and epoch that the request claims (KIP-360).
 #[derive(Clone, Copy)]
@@ -43,6 +43,10 @@ impl TransactionRequest for InitProducer {
 
     fn transactional_id(&self) -> &str {
         self.request.transactional_id.as_deref().unwrap_or_default()
+    }
+
+    fn growth_in(&self, shard: &TransactionShard) -> Growth {
+        if shard.ids.contains_key(self.transactional_id()) { Growth::None } else { Growth::New }
     }
 
     fn attempt(

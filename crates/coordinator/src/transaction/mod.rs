@@ -15,17 +15,18 @@ mod records;
 mod request;
 mod state;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::stored::transaction::TransactionKey;
 
-use crate::contract::{Coordinator, coordinator_error};
+use crate::contract::{Coordinator, Subject, coordinator_error};
 use crate::decision::{Context, CoordinatorRecord, Decision, TransactionEnding};
 use crate::records::ReplayError;
 use crate::request::Reply;
+use crate::size;
 use crate::timers::Timers;
 use held::Held;
 use records::Replayed;
@@ -79,6 +80,8 @@ pub struct TransactionShard {
     /// an old coordinator.
     coordinator_epoch: i32,
     ids: BTreeMap<String, Transaction>,
+    /// The memory of `ids`.
+    bytes: usize,
     /// The epoch before the last increase, if the producer may repeat that request. Not logged: a
     /// repeated request to a new coordinator is fenced, as in Kafka.
     last_epochs: BTreeMap<String, ProducerEpoch>,
@@ -104,6 +107,7 @@ impl TransactionShard {
             settings,
             coordinator_epoch,
             ids: BTreeMap::new(),
+            bytes: 0,
             last_epochs: BTreeMap::new(),
             next_last_epoch: None,
             held: Held::default(),
@@ -209,7 +213,7 @@ impl Coordinator for TransactionShard {
         if let Replayed::Id(id, transaction) = records::decode(record)? {
             self.on_replayed(id, transaction);
         }
-        self.last_replayed = Some(offset);
+        self.last_replayed = self.last_replayed.max(Some(offset));
         Ok(())
     }
 
@@ -230,7 +234,22 @@ impl Coordinator for TransactionShard {
         _commit: bool,
         offset: Offset,
     ) {
-        self.last_replayed = Some(offset);
+        self.last_replayed = self.last_replayed.max(Some(offset));
+    }
+
+    fn subject_of(record: &CoordinatorRecord) -> Result<Option<Subject>, ReplayError> {
+        let Replayed::Id(key, transaction) = records::decode(record)? else { return Ok(None) };
+        let is_unfinished = transaction.is_some_and(|transaction| !transaction.may_expire());
+        Ok(Some(Subject { key, is_unfinished }))
+    }
+
+    fn holds(&self, key: &str) -> bool {
+        self.ids.contains_key(key)
+    }
+
+    fn settle(&mut self) -> usize {
+        self.bytes
+            + self.last_epochs.len() * (size::entry::<(String, ProducerEpoch)>() + size::block(1))
     }
 
     fn on_loaded(&mut self, cx: &Context<'_>) -> Decision {
@@ -320,6 +339,7 @@ impl TransactionShard {
                 self.last_epochs.remove(&id);
             }
         }
+        self.bytes -= self.ids.get(&id).map_or(0, |known| size_bytes(&id, known));
         let Some(transaction) = transaction else {
             self.ids.remove(&id);
             self.timers.set(&id, None);
@@ -330,8 +350,16 @@ impl TransactionShard {
         if !transaction.state.is_ending() {
             self.held.release(&id);
         }
+        self.bytes += size_bytes(&id, &transaction);
         self.ids.insert(id, transaction);
     }
+}
+
+fn size_bytes(id: &str, Transaction { partitions, .. }: &Transaction) -> usize {
+    size::entry::<(String, Transaction)>()
+        + size::text(id)
+        + size::by_name::<BTreeSet<i32>>(partitions.keys())
+        + partitions.values().map(|indexes| size::tree::<i32>(indexes.len())).sum::<usize>()
 }
 
 /// The finalized level of `transaction.version`.

@@ -7,7 +7,7 @@ use kalda_protocol::ErrorCode;
 use super::held::Waiting;
 use super::{TransactionShard, held};
 use crate::decision::{Context, Decision};
-use crate::request::{Asked, ShardRequest, ShardResponse};
+use crate::request::{Asked, Growth, ShardRequest, ShardResponse};
 
 /// A request that changes a transaction. It waits while the markers of the previous transaction are
 /// written, which saves the producer a retry.
@@ -17,6 +17,11 @@ pub trait TransactionRequest: Debug + Send + 'static {
 
     /// The transactional id.
     fn transactional_id(&self) -> &str;
+
+    /// As [`ShardRequest::growth`].
+    fn growth_in(&self, _shard: &TransactionShard) -> Growth {
+        Growth::None
+    }
 
     /// Decides the request with the current state.
     fn attempt(
@@ -32,6 +37,10 @@ pub trait TransactionRequest: Debug + Send + 'static {
 
 impl<R: TransactionRequest> ShardRequest<TransactionShard> for R {
     type Response = R::Response;
+
+    fn growth(&self, shard: &TransactionShard) -> Growth {
+        self.growth_in(shard)
+    }
 
     fn decide(self, shard: &mut TransactionShard, asked: Asked<'_, R::Response>) -> Decision {
         let mut out = shard.decision_at(asked.cx);

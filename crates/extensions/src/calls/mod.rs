@@ -252,6 +252,7 @@ impl<'a> Call<'a> {
                 | NodeQuery::ShortDisks
                 | NodeQuery::SlowDisks
                 | NodeQuery::RefusingPartitions
+                | NodeQuery::CoordinatorMemory
                 | NodeQuery::RefusedConnection
                 | NodeQuery::Clients
                 | NodeQuery::Activity

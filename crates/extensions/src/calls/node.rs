@@ -12,6 +12,10 @@ pub const DISK_IS_SHORT: &str =
 pub const DISK_SLOW: &str = "DiskSlow";
 /// The end of its text.
 pub const DISK_IS_SLOW: &str = "hangs, or is far slower than the other disks";
+/// The rule of the alert for [`CoordinatorMemory`].
+pub const COORDINATOR_MEMORY: &str = "CoordinatorMemory";
+/// From this part of its limit on, that memory is an alert.
+pub const COORDINATOR_PERCENT_MAX: usize = 80;
 /// The query for the ids of the nodes with the controller role, as a JSON array.
 pub const CONTROLLERS_QUERY: &str = "controllers";
 
@@ -31,6 +35,8 @@ pub enum NodeQuery {
     ShortDisks,
     /// The number of partitions that take no new producer ids.
     RefusingPartitions,
+    /// A [`CoordinatorMemory`] if that memory is nearly used up, or else null.
+    CoordinatorMemory,
     /// The connection that a limit has refused last, unless that is long ago: a [`RefusedConnection`] or null.
     RefusedConnection,
     /// The slow log directories that the node knows, also of other nodes: a list of [`SlowDisk`].
@@ -60,6 +66,47 @@ pub struct RefusedConnection {
     pub reason: String,
     /// The address of the client, if the limit concerns only that.
     pub only_from: Option<String>,
+}
+
+/// The memory of a broker's groups, transactional ids and share state.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CoordinatorMemory {
+    /// What they take.
+    pub used_bytes: usize,
+    /// From here on the broker refuses new ones.
+    pub max_bytes: usize,
+    /// How many of them the broker has not loaded.
+    pub left_out: usize,
+    /// The client that has added the most of late, as a clause.
+    pub cause: Option<String>,
+}
+
+impl CoordinatorMemory {
+    /// Whether the broker refuses new groups and transactional ids.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.used_bytes >= self.max_bytes
+    }
+}
+
+/// What follows the name of the broker in a sentence.
+impl fmt::Display for CoordinatorMemory {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_full() {
+            to.write_str("refuses new groups and transactional ids, because it ")?;
+        }
+        let percent = self.used_bytes * 100 / self.max_bytes.max(1);
+        let max_mib = self.max_bytes as f64 / f64::from(1 << 20);
+        write!(to, "uses {percent} % of the {max_mib:.1} MiB for its coordinators")?;
+        if self.left_out > 0 {
+            write!(to, ", and has not loaded {} groups and ids", self.left_out)?;
+        }
+        match &self.cause {
+            Some(cause) => write!(to, "; {cause}"),
+            None => Ok(()),
+        }
+    }
 }
 
 impl NodeQuery {

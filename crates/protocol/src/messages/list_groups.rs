@@ -17,6 +17,11 @@ pub struct ListGroupsRequest {
     pub states_filter: Vec<String>,
     #[versions(5..)]
     pub types_filter: Vec<String>,
+    /// Only this group, unless it is empty. Apache Kafka lists all groups.
+    #[tag(10000)]
+    #[versions(3..)]
+    #[ignorable]
+    pub kalda_group: String,
 }
 
 /// The groups that match.

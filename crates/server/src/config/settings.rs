@@ -33,6 +33,7 @@ pub(crate) use internal_topics::{
     DEFAULT_REPLICAS, InternalTopic, InternalTopicSettings, OFFSETS_TOPIC, default_min_isr,
     wanted_replicas,
 };
+pub(crate) use memory::Memory;
 pub(crate) use metrics::{Address, MetricsSettings};
 pub(crate) use shares::ShareSettings;
 pub(crate) use tier::{CacheSettings, TierSettings, is_for_tier};
@@ -45,7 +46,7 @@ pub(crate) const RACK_AWARE_SELECTOR: &str =
 /// The settings by part.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    pub(crate) memory: memory::Memory,
+    pub(crate) memory: Memory,
     pub(crate) clients: ClientSettings,
     pub(crate) peers: PeerSettings,
     pub(crate) lifecycle: LifecycleSettings,
@@ -234,7 +235,7 @@ impl Settings {
         let topic = |topic: &InternalTopic| InternalTopicSettings::read(topic, &from);
         let protocols = from.text("group.coordinator.rebalance.protocols").unwrap_or_default();
         let has_protocol = |wanted| protocols.split(',').any(|name| name.trim() == wanted);
-        let memory = memory::Memory::new(from.number_if_given("memory.max.bytes")?);
+        let memory = Memory::new(from.number_if_given("memory.max.bytes")?);
         Ok(Self {
             memory,
             clients: ClientSettings::read(&from)?,

@@ -1,6 +1,7 @@
 //! The coordinators of groups, transactions and share partitions, and their common runtime.
 
 pub(crate) mod groups;
+pub(crate) mod memory;
 pub(crate) mod producer_ids;
 pub(crate) mod runtime;
 pub(crate) mod shares;
@@ -14,6 +15,7 @@ use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::replicas::Replicas;
 use groups::GroupCoordinator;
+use memory::StateMemory;
 use producer_ids::ProducerIds;
 use shares::{ShareCoordinator, Shares};
 use transactions::TransactionCoordinator;
@@ -27,6 +29,8 @@ pub(crate) struct Coordinators {
     pub(crate) groups: GroupCoordinator,
     pub(crate) transactions: TransactionCoordinator,
     pub(crate) shares: ShareCoordinator,
+    /// The budget of these three.
+    pub(crate) memory: StateMemory,
     /// The members of share groups that fetch from this broker.
     pub(crate) share_groups: Shares,
     pub(crate) producer_ids: ProducerIds,
@@ -48,7 +52,8 @@ impl Coordinators {
             groups: GroupCoordinator::default(),
             transactions: TransactionCoordinator::default(),
             shares: ShareCoordinator::default(),
-            share_groups: Shares::new(&node.config.settings.shares),
+            share_groups: Shares::new(&node.config.settings),
+            memory: StateMemory::new(node.config.settings.memory),
             producer_ids: ProducerIds::default(),
             ended: Ended::default(),
             node: Arc::clone(node),

@@ -4,6 +4,7 @@ mod aside;
 pub(crate) mod checkpoints;
 mod dynamic;
 mod environment;
+pub(crate) mod heap;
 pub(crate) mod history_file;
 pub(crate) mod in_order;
 pub(crate) mod locations;

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::node::Node;
-use crate::node::checkpoints;
+use crate::node::{checkpoints, heap};
 use crate::replicas::scrub::Scrub;
 use crate::replicas::{Replicas, space};
 
@@ -25,6 +25,8 @@ use crate::replicas::{Replicas, space};
 const TICK: Duration = Duration::from_secs(1);
 /// How often the total size of the logs is compared with its limit, and retention runs on a nearly full disk.
 const TOTAL_EVERY_MS: i64 = 5_000;
+/// How often a node that is short of memory returns its free pages.
+const HEAP_EVERY_MS: i64 = 2_000;
 /// A smaller active segment whose records are all deleted waits for the next retention check.
 const EMPTIED_BYTES_MIN: u64 = 1 << 20;
 
@@ -34,6 +36,7 @@ struct Due {
     checkpoint_ms: MonotonicMs,
     high_watermarks_ms: MonotonicMs,
     producers_ms: MonotonicMs,
+    heap_ms: MonotonicMs,
     total_ms: MonotonicMs,
     scrub_ms: MonotonicMs,
     retry_ms: MonotonicMs,
@@ -174,6 +177,7 @@ impl Rounds {
             retention_ms: now_ms + settings.first_delay_ms.min(settings.retention_interval_ms),
             checkpoint_ms: now_ms + settings.checkpoint_interval_ms,
             high_watermarks_ms: now_ms + settings.high_watermarks_interval_ms,
+            heap_ms: now_ms,
             producers_ms: now_ms + settings.producers_interval_ms,
             total_ms: now_ms,
             scrub_ms: now_ms,
@@ -247,6 +251,14 @@ fn tick(replicas: &Arc<Replicas>, due: &mut Due) {
         }
     }
     super::producer_state::watch(replicas);
+    if now_ms >= due.heap_ms {
+        due.heap_ms = now_ms + HEAP_EVERY_MS;
+        // Returned pages cost time when they are needed again, so a node with room keeps them.
+        let roomy_bytes = replicas.node.config.settings.memory.bytes() / 8;
+        if heap::Resident::now().is_some_and(|resident| resident.anonymous > roomy_bytes) {
+            heap::return_free_pages();
+        }
+    }
     remove_files(replicas);
 }
 

@@ -43,6 +43,9 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Node(NodeQuery::RefusingPartitions) => {
             Ok(broker.replicas.producer_state.lock().refusing_partitions.to_string())
         }
+        Call::Node(NodeQuery::CoordinatorMemory) => {
+            Ok(serde_json::json!(broker.coordinators.short_memory()).to_string())
+        }
         Call::Node(NodeQuery::RefusedConnection) => {
             let now_ms = broker.node.clock.monotonic_ms();
             Ok(serde_json::json!(broker.clients.connections.refused(now_ms)).to_string())

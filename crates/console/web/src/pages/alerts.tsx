@@ -37,6 +37,7 @@ const RULES: Record<string, [string, (subject: string) => string]> = {
   LostRecords: ["brokers have lost records", () => "/topics?internal=1"],
   UnloadedReplicas: ["topics have more replicas than their brokers have memory for", (topic) => to("topics", topic)],
   ProducerIds: ["brokers run out of memory for producer ids", () => "#brokers"],
+  CoordinatorMemory: ["brokers run out of memory for groups and transactional ids", () => "#brokers"],
   CertificateExpiry: ["certificates expire soon", () => "/settings?search=keystore"],
 };
 

@@ -8,7 +8,8 @@ use kalda_protocol::ErrorCode;
 
 use super::draft::Draft;
 use crate::decision::Decision;
-use crate::request::{Asked, ShardRequest};
+use crate::group_request::GroupRequest;
+use crate::request::{Asked, Growth};
 use crate::shard::GroupShard;
 
 /// Partitions of a topic.
@@ -65,10 +66,14 @@ pub struct ForgetShareTopics {
 
 type Outcome<T> = Result<T, ErrorCode>;
 
-impl ShardRequest<GroupShard> for ShareStateInitialized {
+impl GroupRequest for ShareStateInitialized {
     type Response = Outcome<()>;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, Outcome<()>>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, Outcome<()>>) -> Decision {
         let mut turn = shard.turn(asked.cx);
         let Some(group) = shard.shares.get(&self.group) else {
             turn.respond(asked.to, Err(ErrorCode::GroupIdNotFound));
@@ -101,10 +106,14 @@ impl ShardRequest<GroupShard> for ShareStateInitialized {
     }
 }
 
-impl ShardRequest<GroupShard> for ShareGroupTopics {
+impl GroupRequest for ShareGroupTopics {
     type Response = Outcome<ShareTopics>;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, Outcome<ShareTopics>>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.0
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, Outcome<ShareTopics>>) -> Decision {
         let group = shard.shares.get(&self.0).ok_or(ErrorCode::GroupIdNotFound);
         let listed = group.map(|group| {
             let topics = group.state.group.topics.iter().map(|(id, topic)| ShareTopic {
@@ -125,10 +134,18 @@ impl ShardRequest<GroupShard> for ShareGroupTopics {
     }
 }
 
-impl ShardRequest<GroupShard> for BeginShareReset {
+impl GroupRequest for BeginShareReset {
     type Response = Outcome<i32>;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, Outcome<i32>>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group
+    }
+
+    fn growth_in(&self, shard: &GroupShard) -> Growth {
+        shard.growth_by_addition(&self.group)
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, Outcome<i32>>) -> Decision {
         let mut turn = shard.turn(asked.cx);
         let known = shard.shares.get(&self.group).map(|group| &group.state);
         let refused = match known {
@@ -158,10 +175,14 @@ impl ShardRequest<GroupShard> for BeginShareReset {
     }
 }
 
-impl ShardRequest<GroupShard> for ForgetShareTopics {
+impl GroupRequest for ForgetShareTopics {
     type Response = Outcome<()>;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, Outcome<()>>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, Outcome<()>>) -> Decision {
         let mut turn = shard.turn(asked.cx);
         let response = match shard.shares.get(&self.group) {
             None => Err(ErrorCode::GroupIdNotFound),

@@ -9,18 +9,23 @@ use kalda_protocol::messages::share_group_describe::{
 use super::ShareGroup;
 use super::assignor::SIMPLE;
 use crate::decision::Decision;
+use crate::group_request::GroupRequest;
 use crate::members::{Partitions, by_topic};
-use crate::request::{Asked, ShardRequest, ShardResponse, fail};
+use crate::request::{Asked, ShardResponse, fail};
 use crate::shard::GroupShard;
 
 /// Describes a share group.
 #[derive(Clone, Debug)]
 pub struct DescribeShareGroup(pub String);
 
-impl ShardRequest<GroupShard> for DescribeShareGroup {
+impl GroupRequest for DescribeShareGroup {
     type Response = DescribedGroup;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, DescribedGroup>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.0
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, DescribedGroup>) -> Decision {
         let Self(id) = self;
         let described = match shard.shares.get(&id) {
             Some(group) => group.describe(&id, asked.cx.image),

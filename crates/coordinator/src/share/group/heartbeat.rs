@@ -12,11 +12,12 @@ use kalda_protocol::stored::group::ShareGroupMemberMetadataValue;
 use super::draft::Draft;
 use super::{INITIALIZE_RETRY_MS, ShareGroup};
 use crate::decision::{Context, Decision, Turn};
+use crate::group_request::{Beat, GroupRequest};
 use crate::members::{Partitions, by_topic};
 use crate::members::{hash_topics, sorted};
 use crate::records::{NAME_BYTES_MAX, is_group_id};
 use crate::refusal::{Refusal, fenced, group_full, not_a_member};
-use crate::request::{Asked, Caller, ReplyTo, ShardRequest, ShardResponse, fail};
+use crate::request::{Asked, Caller, Growth, ReplyTo, ShardResponse, fail};
 use crate::shard::GroupShard;
 
 const JOIN: i32 = 0;
@@ -47,10 +48,23 @@ impl ShardResponse for ShareHeartbeat {
     }
 }
 
-impl ShardRequest<GroupShard> for Request {
+impl GroupRequest for Request {
     type Response = ShareHeartbeat;
 
-    fn decide(self, shard: &mut GroupShard, asked: Asked<'_, ShareHeartbeat>) -> Decision {
+    fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    fn growth_in(&self, shard: &GroupShard) -> Growth {
+        shard.growth_by_heartbeat(Beat {
+            group: &self.group_id,
+            member: &self.member_id,
+            epoch: self.member_epoch,
+            describes_member: self.subscribed_topic_names.is_some() || self.rack_id.is_some(),
+        })
+    }
+
+    fn handle(self, shard: &mut GroupShard, asked: Asked<'_, ShareHeartbeat>) -> Decision {
         shard.share_heartbeat(asked.to, asked.caller, &self, asked.cx)
     }
 }

@@ -46,6 +46,11 @@ pub(crate) struct ShareGroup {
 }
 
 impl ShareGroup {
+    /// The memory that the group points to.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.state.size_bytes() + Deadlines::<()>::size_bytes(self.state.members.keys())
+    }
+
     pub(crate) fn next_deadline_ms(&self) -> Option<MonotonicMs> {
         self.sessions.next_ms()
     }

@@ -8,7 +8,8 @@ use kalda_protocol::stored::group::ShareGroupMemberMetadataValue;
 
 use super::records::share_record;
 use crate::decision::CoordinatorRecord;
-use crate::members::{self, GroupState, Partitions, Protocol};
+use crate::members::{self, Assigned, GroupState, Member, Partitions, Protocol};
+use crate::size;
 
 /// The current assignment of a member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -64,6 +65,24 @@ impl Protocol for Share {
 
     fn is_tombstone(change: &ShareChange) -> bool {
         matches!(change, ShareChange::Epoch(None) | ShareChange::Topics(None))
+    }
+
+    fn size_bytes(&self) -> usize {
+        let of_topic = |topic: &TopicState| {
+            size::text(&topic.name)
+                + size::tree::<i32>(topic.initializing.len())
+                + size::tree::<i32>(topic.initialized.len())
+        };
+        size::tree::<(TopicId, TopicState)>(self.topics.len())
+            + self.topics.values().map(of_topic).sum::<usize>()
+    }
+
+    fn member_bytes(Member { metadata, current }: &Member<Self>) -> usize {
+        size::optional(metadata.rack_id.as_ref())
+            + size::text(&metadata.client_id)
+            + size::text(&metadata.client_host)
+            + size::names(&metadata.subscribed_topic_names)
+            + 2 * current.assigned.size_bytes()
     }
 
     fn record(group: &str, change: &Change) -> CoordinatorRecord {

@@ -105,7 +105,7 @@ impl SharePartition {
         let unknown = self.first_without_key(settings);
         let available =
             (self.has_released() || self.may_extend(settings)).then_some(self.available_from);
-        unknown.into_iter().chain(available).min()
+        unknown.into_iter().chain(available).min().filter(|next| *next < self.lanes.horizon())
     }
 
     fn may_extend(&self, settings: &ShareSettings) -> bool {
@@ -114,7 +114,8 @@ impl SharePartition {
         self.runs.unfinished() < settings.unfinished_max
             && self.runs.len() + parked_batches < RUNS_MAX
             && self.parked.ranges() < PARKED_MAX
-            && self.lanes.has_room()
+            // Records whose keys are read must be delivered, or these would never be freed.
+            && (self.held_bytes() < self.bytes_max || self.lanes.knows(self.end))
     }
 
     /// Whether there are records that were delivered before and can be delivered again.
@@ -151,21 +152,22 @@ impl SharePartition {
             } else if acquisition.is_over() {
                 break;
             } else {
-                let last = if self.may_extend(settings) {
-                    batch.last
-                } else {
-                    batch.last.min(self.end.plus(-1))
-                };
+                let mut last = batch.last;
+                if !self.may_extend(settings) {
+                    last = last.min(self.end.plus(-1));
+                }
+                if settings.is_ordered {
+                    last = self.note_keys(next, last, fetched.keys);
+                }
                 self.delay(next, last, fetched.delayed, now_ms);
                 if settings.is_ordered {
-                    self.note_keys(next, last, fetched.keys);
                     let wanted =
                         if acquisition.wanted.is_strict { acquisition.left } else { i64::MAX };
                     self.block_waiting(next, last, wanted);
                 }
                 self.acquire_from_batch(next, last, acquisition, settings, until_ms);
                 // The window has no gaps, so a record that is left out ends it.
-                if self.end <= batch.last {
+                if last < batch.last || self.end <= batch.last {
                     break;
                 }
             }

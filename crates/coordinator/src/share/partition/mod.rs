@@ -13,6 +13,7 @@ mod acknowledge;
 mod acquire;
 mod dead_letters;
 mod marks;
+mod memory;
 mod order;
 mod parked;
 mod runs;
@@ -99,6 +100,8 @@ pub struct SharePartition {
     log_start: Offset,
     lanes: Lanes,
     parked: Parked,
+    /// The most memory for what the group has begun to read.
+    bytes_max: usize,
 }
 
 impl SharePartition {
@@ -127,6 +130,7 @@ impl SharePartition {
             log_start: Offset::ZERO,
             lanes: Lanes::default(),
             parked: Parked::default(),
+            bytes_max: usize::MAX,
         };
         let mut batches = batches.to_vec();
         batches.sort_by_key(|batch| batch.first);

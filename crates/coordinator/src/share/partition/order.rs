@@ -9,9 +9,12 @@ use kalda_model::{MonotonicMs, Offset};
 
 use super::runs::State;
 use super::{SharePartition, ShareSettings};
+use crate::size;
 
-/// The most unfinished records with a key. They take about 10 MiB.
+/// The most unfinished records with a key. They take about 11 MiB.
 const RECORDS_MAX: usize = 200_000;
+/// What one of them takes.
+const RECORD_BYTES: usize = size::entry::<(Offset, u64)>() + size::entry::<(u64, Offset)>();
 
 /// The unfinished records that have a key. Two keys with the same hash wait for each other.
 #[derive(Clone, Debug, Default)]
@@ -20,16 +23,32 @@ pub(super) struct Lanes {
     by_key: BTreeSet<(u64, Offset)>,
     /// The keys of all unfinished records before it are known.
     known_end: Offset,
+    /// Whether the key at `known_end` has found no room. No record from there on is delivered meanwhile.
+    is_full: bool,
 }
 
 impl Lanes {
-    pub(super) fn has_room(&self) -> bool {
-        self.key_of.len() < RECORDS_MAX
+    pub(super) fn size_bytes(&self) -> usize {
+        self.key_of.len() * RECORD_BYTES
+    }
+
+    pub(super) fn knows(&self, offset: Offset) -> bool {
+        offset < self.known_end
+    }
+
+    /// The records before this offset may be delivered.
+    pub(super) fn horizon(&self) -> Offset {
+        if self.is_full { self.known_end } else { Offset(i64::MAX) }
     }
 
     /// Called when a finished record gets new attempts.
     pub(super) fn on_reopened(&mut self, offset: Offset) {
         self.known_end = self.known_end.min(offset);
+    }
+
+    /// The oldest unfinished record always gets its key, because no other record could finish and free memory.
+    fn needs_room(&self, offset: Offset) -> bool {
+        self.key_of.first_key_value().is_some_and(|(first, _)| *first < offset)
     }
 
     fn of(&self, key: u64) -> impl Iterator<Item = Offset> {
@@ -47,6 +66,15 @@ impl SharePartition {
                 .for_each(|offset| self.unblock(offset));
             return None;
         }
+        if self.lanes.is_full {
+            // A quarter must be free, because the leader decodes a whole batch to read a few more keys.
+            let is_roomy = self.lanes.key_of.len() <= RECORDS_MAX / 4 * 3
+                && self.held_bytes() <= self.bytes_max / 4 * 3;
+            if !is_roomy && self.lanes.needs_room(self.lanes.known_end) {
+                return None;
+            }
+            self.lanes.is_full = false;
+        }
         let mut unknown = self.runs.within(self.lanes.known_end, self.end.plus(-1));
         let first = unknown.find(|(_, run)| run.state != State::Done).map(|(first, _)| first);
         let parked = self.parked.within(self.lanes.known_end, self.end).next();
@@ -58,20 +86,36 @@ impl SharePartition {
     /// If the group orders by key: the batches that end before this offset need not be searched for keys.
     #[must_use]
     pub fn keys_known_end(&self) -> Offset {
-        self.lanes.known_end
+        if self.lanes.is_full { Offset(i64::MAX) } else { self.lanes.known_end }
     }
 
-    /// Notes the keys of a batch.
-    pub(super) fn note_keys(&mut self, first: Offset, last: Offset, keys: &[(Offset, u64)]) {
+    /// Notes the keys of a batch, as far as they fit. Returns the last offset that may be delivered.
+    pub(super) fn note_keys(
+        &mut self,
+        first: Offset,
+        last: Offset,
+        keys: &[(Offset, u64)],
+    ) -> Offset {
+        if self.lanes.is_full {
+            return last.min(self.lanes.known_end.plus(-1));
+        }
         let from = keys.partition_point(|(offset, _)| *offset < first);
         for &(offset, key) in keys[from..].iter().take_while(|(offset, _)| *offset <= last) {
-            if self.state_of(offset) != State::Done
-                && self.lanes.key_of.insert(offset, key).is_none()
-            {
-                self.lanes.by_key.insert((key, offset));
+            if self.state_of(offset) == State::Done || self.lanes.key_of.contains_key(&offset) {
+                continue;
             }
+            let has_room =
+                self.lanes.key_of.len() < RECORDS_MAX && self.held_bytes() < self.bytes_max;
+            if !has_room && self.lanes.needs_room(offset) {
+                self.lanes.known_end = offset;
+                self.lanes.is_full = true;
+                return offset.plus(-1);
+            }
+            self.lanes.key_of.insert(offset, key);
+            self.lanes.by_key.insert((key, offset));
         }
         self.lanes.known_end = self.lanes.known_end.max(last.plus(1));
+        last
     }
 
     /// Blocks the available records that must wait, until `wanted` others have passed.

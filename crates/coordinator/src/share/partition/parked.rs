@@ -24,6 +24,10 @@ impl Parked {
         self.marks.ranges(Fate::Waiting)
     }
 
+    pub(super) fn size_bytes(&self) -> usize {
+        crate::size::marks(&self.marks)
+    }
+
     pub(super) fn records(&self) -> i64 {
         self.marks.records(Fate::Waiting)
     }

@@ -133,6 +133,11 @@ impl Runs {
         self.all.len()
     }
 
+    /// The memory that the runs need, and the memory that they have.
+    pub(super) fn size_bytes(&self) -> [usize; 2] {
+        [self.all.len(), self.all.capacity()].map(|len| len * size_of::<At>())
+    }
+
     pub(super) fn first(&self) -> Option<At> {
         self.all.front().copied()
     }

@@ -18,10 +18,11 @@ use kalda_extensions::state::queue::Fate;
 use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId, TopicId};
 use kalda_protocol::ErrorCode;
 
-use crate::contract::{Coordinator, coordinator_error};
+use crate::contract::{Coordinator, Subject, coordinator_error};
 use crate::decision::{Context, CoordinatorRecord, Decision};
 use crate::records::ReplayError;
 use crate::request::Reply;
+use crate::size;
 use records::Stored;
 
 pub use deliveries::Deliveries;
@@ -34,6 +35,9 @@ pub use requests::{
 const SNAPSHOTS_MAX: usize = 500;
 /// No further snapshot joins a batch of this size.
 const SNAPSHOTS_BYTES: usize = 16 << 20;
+
+/// The pause before the next batch, if more snapshots are old.
+const SNAPSHOTS_PAUSE_MS: i64 = 1_000;
 
 /// A partition as one share group reads it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -52,6 +56,13 @@ impl ShareKeyOf {
     #[must_use]
     pub fn text(&self) -> String {
         format!("{}:{}:{}", self.group, self.topic_id, self.partition)
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (rest, partition) = text.rsplit_once(':')?;
+        let (group, topic_id) = rest.rsplit_once(':')?;
+        let group = group.to_owned();
+        Some(Self { group, topic_id: topic_id.parse().ok()?, partition: partition.parse().ok()? })
     }
 }
 
@@ -104,8 +115,14 @@ pub struct ShareStateShard {
     last_replayed: Option<Offset>,
     /// When to look for old snapshots; `None` until the log is loaded.
     next_check_ms: Option<MonotonicMs>,
-    /// The end of the log at the last check.
+    /// The snapshots before this offset are old.
     checked_end: Offset,
+    /// Where the log ends if nothing follows the last batch of new snapshots.
+    idle_end: Offset,
+    /// Whether requests have written since `checked_end` was set.
+    has_changed: bool,
+    /// The memory of `entries`.
+    bytes: usize,
 }
 
 impl ShareStateShard {
@@ -134,6 +151,9 @@ impl ShareStateShard {
             last_replayed: None,
             next_check_ms: None,
             checked_end: Offset::ZERO,
+            idle_end: Offset::ZERO,
+            has_changed: false,
+            bytes: 0,
         }
     }
 
@@ -154,28 +174,26 @@ impl ShareStateShard {
 
 impl Coordinator for ShareStateShard {
     fn replay(&mut self, offset: Offset, record: &CoordinatorRecord) -> Result<(), ReplayError> {
-        match records::decode(record)? {
-            Some((key, Stored::Snapshot(state))) => {
-                self.entries
-                    .insert(key, Entry { state, updates: 0, batches: 0, snapshot_at: offset });
-            }
-            Some((key, Stored::Update(update))) => {
-                let entry = self.entries.get_mut(&key);
-                // Without its snapshot, an update belongs to a deleted state.
-                if let Some(entry) = entry
-                    && entry.state.snapshot_epoch == update.snapshot_epoch
-                {
-                    entry.state.apply(&update);
-                    entry.updates += 1;
-                    entry.batches += update.batches.len();
+        if let Some((key, stored)) = records::decode(record)? {
+            let size = |entry: &Entry| entry.size_bytes(&key);
+            self.bytes -= self.entries.get(&key).map_or(0, size);
+            match stored {
+                Stored::Snapshot(state) => {
+                    let entry = Entry { state, updates: 0, batches: 0, snapshot_at: offset };
+                    self.bytes += size(&entry);
+                    self.entries.insert(key, entry);
                 }
+                // Without its snapshot, an update belongs to a deleted state.
+                Stored::Update(update) => {
+                    if let Some(entry) = self.entries.get_mut(&key) {
+                        entry.apply(&update);
+                        self.bytes += size(entry);
+                    }
+                }
+                Stored::Deleted => drop(self.entries.remove(&key)),
             }
-            Some((key, Stored::Deleted)) => {
-                self.entries.remove(&key);
-            }
-            None => {}
         }
-        self.last_replayed = Some(offset);
+        self.last_replayed = self.last_replayed.max(Some(offset));
         Ok(())
     }
 
@@ -195,7 +213,20 @@ impl Coordinator for ShareStateShard {
         _commit: bool,
         offset: Offset,
     ) {
-        self.last_replayed = Some(offset);
+        self.last_replayed = self.last_replayed.max(Some(offset));
+    }
+
+    fn subject_of(record: &CoordinatorRecord) -> Result<Option<Subject>, ReplayError> {
+        let decoded = records::decode(record)?;
+        Ok(decoded.map(|(key, _)| Subject { key: key.text(), is_unfinished: false }))
+    }
+
+    fn holds(&self, key: &str) -> bool {
+        ShareKeyOf::parse(key).is_some_and(|key| self.entries.contains_key(&key))
+    }
+
+    fn settle(&mut self) -> usize {
+        self.bytes
     }
 
     fn on_loaded(&mut self, cx: &Context<'_>) -> Decision {
@@ -207,15 +238,15 @@ impl Coordinator for ShareStateShard {
         self.next_check_ms
     }
 
-    /// Writes new snapshots for share partitions whose snapshot is older than the last check.
+    /// Writes new snapshots for share partitions whose snapshot is older than the last check, the oldest first.
     fn on_timer(&mut self, cx: &Context<'_>) -> Decision {
-        self.next_check_ms = Some(cx.now_ms + self.settings.cold_snapshot_interval_ms.max(1));
-        let before = self.checked_end;
         let end = self.last_replayed.map_or(Offset::ZERO, |last| last.plus(1));
-        let is_hot = |entry: &&Entry| entry.snapshot_at >= before;
-        let old = self.entries.iter().filter(|(_, entry)| !is_hot(entry));
+        let is_old = |(_, entry): &(_, &Entry)| entry.snapshot_at < self.checked_end;
+        let mut old = Vec::from_iter(self.entries.iter().filter(is_old));
+        old.sort_unstable_by_key(|(_, entry)| entry.snapshot_at);
         let mut bytes = 0;
         let records: Vec<_> = old
+            .iter()
             .take(SNAPSHOTS_MAX)
             .map(|(key, entry)| records::snapshot(key, &entry.state.next_snapshot(), cx.wall_ms))
             .take_while(|record| {
@@ -224,8 +255,16 @@ impl Coordinator for ShareStateShard {
                 has_room
             })
             .collect();
-        // New snapshots alone are no reason to write the others again.
-        self.checked_end = if end > before { end.plus(records.len() as i64) } else { before };
+        self.has_changed |= end != self.idle_end;
+        self.idle_end = end.plus(records.len() as i64);
+        let mut pause_ms = self.settings.cold_snapshot_interval_ms.max(1);
+        if records.len() < old.len() {
+            pause_ms = pause_ms.min(SNAPSHOTS_PAUSE_MS);
+        } else if std::mem::take(&mut self.has_changed) {
+            // New snapshots alone are no reason to write them again.
+            self.checked_end = self.idle_end;
+        }
+        self.next_check_ms = Some(cx.now_ms + pause_ms);
         Decision { records, after: self.last_replayed, ..Decision::default() }
     }
 
@@ -244,6 +283,24 @@ impl Coordinator for ShareStateShard {
     fn unload(&mut self) -> Vec<Reply> {
         self.next_check_ms = None;
         Vec::new()
+    }
+}
+
+impl Entry {
+    fn apply(&mut self, update: &records::Update) {
+        if self.state.snapshot_epoch == update.snapshot_epoch {
+            self.state.apply(update);
+            self.updates += 1;
+            self.batches += update.batches.len();
+        }
+    }
+
+    fn size_bytes(&self, key: &ShareKeyOf) -> usize {
+        let Deliveries { batches, marks, .. } = &self.state.deliveries;
+        size::entry::<(ShareKeyOf, Self)>()
+            + size::text(&key.group)
+            + size::block(batches.capacity() * size_of::<super::StateBatch>())
+            + size::marks(marks)
     }
 }
 

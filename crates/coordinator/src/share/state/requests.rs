@@ -8,7 +8,7 @@ use super::deliveries::BATCHES_MAX;
 use super::records::{self, Update};
 use super::{Deliveries, Entry, ShareKeyOf, ShareState, ShareStateShard};
 use crate::decision::{CoordinatorRecord, Decision};
-use crate::request::{Asked, ReplyTo, ShardRequest};
+use crate::request::{Asked, Growth, ReplyTo, ShardRequest};
 use crate::share::StateBatch;
 
 /// An epoch of which the sender knows nothing matches all.
@@ -93,6 +93,15 @@ type Outcome<T> = Result<T, ErrorCode>;
 impl ShardRequest<ShareStateShard> for InitializeShareState {
     type Response = Outcome<()>;
 
+    /// The group exists already, because its coordinator has admitted it.
+    fn growth(&self, shard: &ShareStateShard) -> Growth {
+        if shard.entries.contains_key(&self.key) {
+            Growth::Change
+        } else {
+            Growth::Addition { held_bytes: 0 }
+        }
+    }
+
     fn decide(self, shard: &mut ShareStateShard, asked: Asked<'_, Outcome<()>>) -> Decision {
         let known = shard.entries.get(&self.key).map(|entry| &entry.state);
         if known.is_some_and(|state| self.state_epoch < state.state_epoch) {
@@ -170,6 +179,12 @@ impl ShardRequest<ShareStateShard> for ReadShareSummary {
 
 impl ShardRequest<ShareStateShard> for WriteShareState {
     type Response = Outcome<()>;
+
+    /// Only waiting records can pile up.
+    fn growth(&self, _shard: &ShareStateShard) -> Growth {
+        let adds_waiting = self.marks.as_ref().is_some_and(|marks| marks.ranges(Fate::Waiting) > 0);
+        if adds_waiting { Growth::Change } else { Growth::None }
+    }
 
     fn decide(self, shard: &mut ShareStateShard, asked: Asked<'_, Outcome<()>>) -> Decision {
         let Some(Entry { state, updates, batches, .. }) = shard.entries.get(&self.key) else {

@@ -45,12 +45,14 @@ impl Harness {
         for (at, record) in self.log.iter().enumerate().skip(self.shard.needed_from().0 as usize) {
             loaded.replay(Offset(at as i64), record).unwrap();
         }
+        assert_eq!(loaded.bytes == 0, self.shard.bytes == 0);
         assert_eq!(loaded.entries, self.shard.entries, "nothing before `needed_from` is needed");
         decision
     }
 
     fn ask<R: ShardRequest<ShareStateShard>>(&mut self, request: R) -> R::Response {
         let caller = Caller {
+            user: "u".into(),
             client_id: String::new(),
             client_host: String::new(),
             api_version: 1,
@@ -147,11 +149,36 @@ fn snapshots_keep_the_log_short() {
     }
     assert!(harness.shard.needed_from() > Offset(97));
     let len = harness.log.len();
-    harness.now_ms += SETTINGS.cold_snapshot_interval_ms;
-    harness.event(ShareStateShard::on_timer);
+    for _ in 0..4 {
+        harness.now_ms += SETTINGS.cold_snapshot_interval_ms;
+        harness.event(ShareStateShard::on_timer);
+    }
     assert_eq!(harness.log.len(), len, "an idle coordinator writes nothing");
     let read = harness.ask(ReadShareState { key: key(0), leader_epoch: 1 }).unwrap();
     assert_eq!((read.deliveries.start, read.deliveries.batches.len()), (Some(Offset(990)), 1));
+}
+
+#[test]
+fn more_idle_states_than_fit_into_a_batch_do_not_hold_the_log() {
+    let mut harness = Harness::new();
+    let count = 2 * SNAPSHOTS_MAX as i32 + 100;
+    harness.initialize(0, 1).unwrap();
+    harness.event(|shard, cx| {
+        let state = &shard.entries[&key(0)].state;
+        let records = (1..count).map(|index| records::snapshot(&key(index), state, cx.wall_ms));
+        Decision { records: records.collect(), ..Decision::default() }
+    });
+    for round in 0..3 {
+        let end = Offset(harness.log.len() as i64);
+        for tick in 0..6 {
+            harness.write(0, (1, 1), round * 100 + tick * 10).unwrap();
+            harness.event(ShareStateShard::on_timer);
+        }
+        assert!(harness.shard.needed_from() >= end, "round {round}");
+    }
+    assert!(
+        harness.shard.holds(&key(count - 1).text()) && !harness.shard.holds(&key(count).text())
+    );
 }
 
 #[test]

@@ -48,6 +48,31 @@ impl Memory {
         self.0 / 4
     }
 
+    /// For groups, transactional ids and share state. Above it, new ones are refused.
+    pub(crate) fn for_coordinators(self) -> usize {
+        self.0 / 8
+    }
+
+    /// What coordinators load at most. A broker can inherit the coordinators of two others that were at their limit.
+    pub(crate) fn loadable_coordinators(self) -> usize {
+        self.0 / 5 * 2
+    }
+
+    /// Above it, existing groups do not grow either.
+    pub(crate) fn coordinators_max(self) -> usize {
+        self.0 / 2
+    }
+
+    /// For the share partitions that the broker leads.
+    pub(crate) fn for_queues(self) -> usize {
+        self.0 / 8
+    }
+
+    /// For the groups on a page of metrics, and for the alerts about them.
+    pub(crate) fn for_group_metrics(self) -> usize {
+        self.0 / 8
+    }
+
     pub(crate) fn for_fetch_sessions(self) -> usize {
         self.0 / 16
     }

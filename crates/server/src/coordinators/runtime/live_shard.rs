@@ -5,6 +5,9 @@
 //! closed it makes no decisions, runs no timers and sends no successful responses. One lock
 //! protects it. The lock is held for a decision and its append, and never across an await.
 
+mod loading;
+mod memory;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +18,7 @@ use kalda_coordinator::{
 };
 use kalda_env::Rng;
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset, Uuid};
+use kalda_net::memory::Grant;
 use kalda_net::task::spawn_local;
 use kalda_partitions::hosted::{
     AppendCondition, Appending, HostedPartition, MarkerToAppend, PendingProduce, ProduceWaits,
@@ -26,9 +30,9 @@ use kalda_replication::Acks;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
+use super::Hosted;
 use super::batch::batch;
-use super::load::{Loaded, NotLoaded};
-use super::{Hosted, load};
+use super::left_out::LeftOut;
 use crate::coordinators::Coordinators;
 use crate::node::Node;
 use crate::replicas::{Replicas, space};
@@ -59,9 +63,6 @@ enum State<C: Hosted> {
     Closed,
 }
 
-/// The pause before the load is repeated after a temporary shortage.
-const LOAD_RETRY: Duration = Duration::from_millis(500);
-
 /// An event without a request.
 type Event<C> = Box<dyn FnOnce(&mut C, &Context<'_>) -> Decision + Send>;
 
@@ -72,6 +73,9 @@ struct Active<C: Hosted> {
     next_token: u64,
     /// The end of the replayed log, and the offset of the next record.
     next_offset: Offset,
+    /// Its part of the broker's memory.
+    memory: Grant,
+    left_out: LeftOut,
 }
 
 /// The receiver of a response.
@@ -108,55 +112,6 @@ impl<C: Hosted> State<C> {
 }
 
 impl<C: Hosted> LiveShard<C> {
-    /// Starts to load a coordinator.
-    pub(super) fn load(
-        coordinators: &Arc<Coordinators>,
-        partition: Arc<HostedPartition>,
-        leader_epoch: LeaderEpoch,
-    ) -> Arc<Self> {
-        let (state, changed) = (Mutex::new(State::Loading(Vec::new())), Notify::new());
-        let shard = Arc::new(Self { partition, leader_epoch, state, changed });
-        let empty = C::new(&coordinators.node.config.settings, leader_epoch);
-        let bounds =
-            shard.partition.with_log(|log, _| (log.log_start_offset(), log.log_end_offset()));
-        if let Ok((start, end)) = bounds
-            && start == end
-        {
-            // Most partitions are empty and need no thread.
-            shard.on_loaded(coordinators, Ok(Loaded { shard: empty, end }));
-            return shard;
-        }
-        let (done, loaded) = oneshot::channel();
-        let (wanted, patches) = (Arc::clone(&shard), shard.partition.patches());
-        C::shards(coordinators).loads.submit(&*coordinators.node.threads, move || {
-            let loaded = load::replay(&wanted.partition, empty, || !wanted.is_closed());
-            // The send fails if the broker has stopped or the coordinator was closed.
-            let _gone = done.send(loaded);
-        });
-        let (loading, coordinators) = (Arc::clone(&shard), Arc::clone(coordinators));
-        spawn_local(async move {
-            let loaded = tokio::select! {
-                biased;
-                () = loading.closed() => return,
-                loaded = loaded => loaded,
-            };
-            if let Ok(Err(error)) = &loaded
-                && error.is_passing
-            {
-                tokio::time::sleep(LOAD_RETRY).await;
-                return C::shards(&coordinators).reload(&coordinators, &loading);
-            }
-            let broken =
-                || Err("the thread that loads it panicked; see the log above".to_owned().into());
-            let has_failed = matches!(loaded, Ok(Err(_)));
-            loading.on_loaded(&coordinators, loaded.unwrap_or_else(|_| broken()));
-            if has_failed && load::until_patched(&loading.partition, patches).await {
-                C::shards(&coordinators).reload(&coordinators, &loading);
-            }
-        });
-        shard
-    }
-
     /// Whether this is the coordinator of `partition`, and not of a deleted one with the same name.
     pub(super) fn is_of(&self, partition: &Arc<HostedPartition>) -> bool {
         Arc::ptr_eq(&self.partition, partition)
@@ -209,10 +164,11 @@ impl<C: Hosted> LiveShard<C> {
     }
 
     /// Handles a request and returns the committed response. Records of a transaction are appended
-    /// only with its `guard`.
+    /// only with its `guard`. A request about all keys has no `key`.
     pub(super) async fn ask<R: ShardRequest<C>>(
         self: &Arc<Self>,
         coordinators: &Arc<Coordinators>,
+        key: Option<&str>,
         caller: &Caller,
         request: R,
         guard: Option<VerificationGuard>,
@@ -221,6 +177,13 @@ impl<C: Hosted> LiveShard<C> {
         let (response, committing) = {
             let mut state = self.state.lock();
             let active = state.active()?;
+            let adds = match key {
+                Some(key) => {
+                    active.admit(coordinators, caller, key, |shard| request.growth(shard))?
+                }
+                None => false,
+            };
+            let bytes_before = active.memory.bytes();
             let token = Token(active.next_token);
             active.next_token += 1;
             let (responder, response) = oneshot::channel();
@@ -232,6 +195,10 @@ impl<C: Hosted> LiveShard<C> {
             let is_own = |(to, _): &(Token, _)| *to == token;
             let waits_alone = decision.endings.is_empty() && decision.responses.iter().all(is_own);
             let mut committing = self.append_decision(coordinators, active, decision, guard);
+            if adds && let Some(key) = key {
+                let added = active.memory.bytes().saturating_sub(bytes_before);
+                coordinators.memory.on_added(caller, key, added);
+            }
             // If no other member needs the result, no task has to wait for it.
             if !waits_alone {
                 self.spawn_committing(coordinators, committing.take());
@@ -286,6 +253,7 @@ impl<C: Hosted> LiveShard<C> {
                 offset,
             );
             active.next_offset = offset.plus(1);
+            active.settle();
         }
         Ok(())
     }
@@ -332,46 +300,6 @@ impl<C: Hosted> LiveShard<C> {
             self.carry_out(coordinators, active, decision, None);
             self.run_due_timers(coordinators, active);
         }
-    }
-
-    fn on_loaded(
-        self: &Arc<Self>,
-        coordinators: &Arc<Coordinators>,
-        loaded: Result<Loaded<C>, NotLoaded>,
-    ) {
-        let mut state = self.state.lock();
-        if let State::Loading(events) = &mut *state {
-            let events = std::mem::take(events);
-            *state = match loaded {
-                Ok(Loaded { mut shard, end }) => {
-                    let decision =
-                        with_context::<C, _>(&coordinators.node, |cx| shard.on_loaded(cx));
-                    let waiting = BTreeMap::new();
-                    let mut active = Active { shard, waiting, next_token: 0, next_offset: end };
-                    self.carry_out(coordinators, &mut active, decision, None);
-                    for event in events {
-                        let decision = with_context::<C, _>(&coordinators.node, |cx| {
-                            event(&mut active.shard, cx)
-                        });
-                        self.carry_out(coordinators, &mut active, decision, None);
-                    }
-                    self.run_due_timers(coordinators, &mut active);
-                    State::Active(Box::new(active))
-                }
-                Err(error) => {
-                    let is_led = self.partition.with_leader_log(self.leader_epoch, |_, _| ());
-                    if is_led.is_ok() {
-                        let (topic, index) = (&self.partition.topic, self.partition.index);
-                        tracing::error!(
-                            "{topic}-{index} cannot be loaded: {error}. What it coordinates is not served; the other partitions are"
-                        );
-                    }
-                    State::Failed
-                }
-            };
-        }
-        drop(state);
-        self.changed.notify_waiters();
     }
 
     /// Runs the timers that are due, and notifies the timer task of the next one.
@@ -426,6 +354,7 @@ impl<C: Hosted> LiveShard<C> {
                 (with_context::<C, _>(&coordinators.node, undo), Some(error))
             }
         };
+        active.settle();
         if refused == Some(AppendCondition::OTHER_END) {
             self.on_other_writer(coordinators);
         }

@@ -1,13 +1,18 @@
 //! Replays a partition of a coordinator's topic.
 
+use std::ops::Range;
+
 use bytes::Bytes;
-use kalda_coordinator::{Coordinator, CoordinatorRecord};
+use kalda_coordinator::{Coordinator, CoordinatorRecord, ReplayError};
 use kalda_env::Shortage;
 use kalda_model::Offset;
+use kalda_net::memory::Grant;
 use kalda_partitions::HostedPartition;
 use kalda_records::{BatchIter, BatchView, Compression, compression};
 use kalda_records::{EndTxnMarker, MalformedBatch, RecordIter};
 use kalda_storage::{ReadError, ReadOptions};
+
+use super::left_out::{LeftOut, Selection};
 
 /// The number of bytes in a read.
 const READ_LEN: usize = 1024 * 1024;
@@ -20,6 +25,16 @@ pub(super) struct Loaded<C> {
     pub(super) shard: C,
     /// The end of the replayed log, and the offset of the next record.
     pub(super) end: Offset,
+    /// Its part of the broker's memory.
+    pub(super) memory: Grant,
+    pub(super) left_out: LeftOut,
+}
+
+impl<C> Loaded<C> {
+    pub(super) fn new(shard: C, end: Offset, selection: Selection) -> Self {
+        let (memory, left_out) = selection.finish();
+        Self { shard, end, memory, left_out }
+    }
 }
 
 /// Why a log could not be replayed.
@@ -43,10 +58,26 @@ impl From<String> for NotLoaded {
 pub(super) fn replay<C: Coordinator>(
     partition: &HostedPartition,
     mut shard: C,
+    mut selection: Selection,
     is_wanted: impl Fn() -> bool,
 ) -> Result<Loaded<C>, NotLoaded> {
     let bounds = partition.with_log(|log, _| (log.log_start_offset(), log.log_end_offset()));
-    let (mut from, end) = bounds.map_err(|error| error.message().to_owned())?;
+    let (start, end) = bounds.map_err(|error| error.message().to_owned())?;
+    loop {
+        replay_once(partition, start..end, &mut shard, &mut selection, &is_wanted)?;
+        if !selection.begins_pass() {
+            return Ok(Loaded::new(shard, end, selection));
+        }
+    }
+}
+
+fn replay_once<C: Coordinator>(
+    partition: &HostedPartition,
+    Range { start: mut from, end }: Range<Offset>,
+    shard: &mut C,
+    selection: &mut Selection,
+    is_wanted: &dyn Fn() -> bool,
+) -> Result<(), NotLoaded> {
     while from < end {
         if !is_wanted() {
             return Err("the leader epoch has ended".to_owned().into());
@@ -78,11 +109,12 @@ pub(super) fn replay<C: Coordinator>(
                 Err(error) => return Err(damaged(partition, from, &error)),
             };
             from = batch.next_offset();
-            replay_batch(&mut shard, &batch)
+            replay_batch(shard, selection, &batch)
                 .map_err(|error| format!("batch at offset {}: {error}", batch.base_offset()))?;
+            selection.settle(shard);
         }
     }
-    Ok(Loaded { shard, end })
+    Ok(())
 }
 
 /// Waits while a partition is damaged and leads. Returns whether it has more than `patches` by then.
@@ -99,7 +131,11 @@ fn damaged(partition: &HostedPartition, at: Offset, why: &dyn std::fmt::Display)
     format!("the batch at offset {at} is damaged: {why}").into()
 }
 
-fn replay_batch<C: Coordinator>(shard: &mut C, batch: &BatchView<'_>) -> Result<(), String> {
+fn replay_batch<C: Coordinator>(
+    shard: &mut C,
+    selection: &mut Selection,
+    batch: &BatchView<'_>,
+) -> Result<(), String> {
     let codec = batch.compression().ok_or("unknown compression codec")?;
     let payload = match codec {
         Compression::None => Bytes::copy_from_slice(batch.payload()),
@@ -122,7 +158,7 @@ fn replay_batch<C: Coordinator>(shard: &mut C, batch: &BatchView<'_>) -> Result<
             key: Bytes::copy_from_slice(key),
             value: record.value.map(Bytes::copy_from_slice),
         };
-        let replayed = replay_record(shard, batch, record.offset, &record_read);
+        let replayed = replay_record(shard, selection, batch, record.offset, &record_read);
         replayed.map_err(|error| format!("record {}: {error}", record.offset))?;
     }
     Ok(())
@@ -130,14 +166,16 @@ fn replay_batch<C: Coordinator>(shard: &mut C, batch: &BatchView<'_>) -> Result<
 
 fn replay_record<C: Coordinator>(
     shard: &mut C,
+    selection: &mut Selection,
     batch: &BatchView<'_>,
     offset: Offset,
     record: &CoordinatorRecord,
-) -> Result<(), String> {
-    let replayed = if batch.is_transactional() {
+) -> Result<(), ReplayError> {
+    if !selection.takes(shard, record)? {
+        Ok(())
+    } else if batch.is_transactional() {
         shard.replay_transactional(batch.producer_id(), offset, record)
     } else {
         shard.replay(offset, record)
-    };
-    replayed.map_err(|error| error.to_string())
+    }
 }

@@ -10,6 +10,7 @@ mod gathering;
 mod internal_topic;
 mod leadership;
 mod leadership_check;
+mod left_out;
 mod live_shard;
 mod load;
 mod load_queue;
@@ -85,6 +86,8 @@ pub(crate) struct Shards<C: Hosted> {
     /// Notified when this broker has newer metadata.
     metadata_changed: Notify,
     loads: Arc<LoadQueue>,
+    /// What the next load of a partition takes first, if not all fits.
+    wanted: Mutex<BTreeMap<i32, left_out::Keys>>,
     creating: Creating,
     /// The topic whose settings were checked.
     inspected: Mutex<Option<TopicId>>,
@@ -99,6 +102,7 @@ impl<C: Hosted> Default for Shards<C> {
             asleep_until_ms: AtomicI64::new(i64::MAX),
             metadata_changed: Notify::new(),
             loads: Arc::default(),
+            wanted: Mutex::default(),
             creating: Creating::default(),
             inspected: Mutex::default(),
             outbox: C::Outbox::default(),
@@ -116,7 +120,7 @@ impl<C: Hosted> Shards<C> {
         request: R,
     ) -> Result<R::Response, ErrorCode> {
         let index = partition_of(&*topic::<C>(coordinators, ErrorCode::NotCoordinator)?, key);
-        self.shard(coordinators, index)?.ask(coordinators, caller, request, None).await
+        self.shard(coordinators, index)?.ask(coordinators, Some(key), caller, request, None).await
     }
 
     /// As [`Shards::ask`], for records of a transaction. They are appended only with `guard`, or if
@@ -130,10 +134,10 @@ impl<C: Hosted> Shards<C> {
         guard: Option<VerificationGuard>,
     ) -> Result<R::Response, ErrorCode> {
         let index = partition_of(&*topic::<C>(coordinators, ErrorCode::NotCoordinator)?, key);
-        self.shard(coordinators, index)?.ask(coordinators, caller, request, guard).await
+        self.shard(coordinators, index)?.ask(coordinators, Some(key), caller, request, guard).await
     }
 
-    /// Sends a request to all coordinators on this broker.
+    /// Sends a request to all coordinators on this broker. One that has left keys out adds POLICY_VIOLATION to its response.
     pub(crate) async fn ask_all<R: ShardRequest<C> + Clone>(
         &self,
         coordinators: &Arc<Coordinators>,
@@ -167,7 +171,10 @@ impl<C: Hosted> Shards<C> {
                 responses.push(Err(ErrorCode::CoordinatorLoadInProgress));
                 continue;
             }
-            match shard.ask(coordinators, caller, request.clone(), None).await {
+            if shard.left_out() > 0 {
+                responses.push(Err(ErrorCode::PolicyViolation));
+            }
+            match shard.ask(coordinators, None, caller, request.clone(), None).await {
                 // The coordinator was closed during the request, so the client must retry.
                 Err(ErrorCode::NotCoordinator) => {
                     responses.extend(unserved(shard.partition().index))
@@ -214,7 +221,7 @@ impl<C: Hosted> Shards<C> {
     ) -> Option<T> {
         let index = partition_of(&*topic::<C>(coordinators, ErrorCode::NotCoordinator).ok()?, key);
         let shard = self.live.lock().get(&index).cloned()?;
-        shard.observe(look)
+        shard.observe_key(key, look)
     }
 
     /// Waits for newer metadata.
@@ -264,6 +271,16 @@ impl<C: Hosted> Shards<C> {
         for shard in self.all() {
             shard.decide_when_loaded(coordinators, Box::new(event.clone()));
         }
+    }
+
+    /// The memory of the coordinators on this broker.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.all().iter().map(|shard| shard.size_bytes()).sum()
+    }
+
+    /// How many keys they have not loaded.
+    pub(crate) fn left_out(&self) -> usize {
+        self.all().iter().map(|shard| shard.left_out()).sum()
     }
 
     /// The coordinators on this broker.

@@ -2,6 +2,7 @@
 //! that it leads as share groups read them.
 
 pub(crate) mod dead_letters;
+mod memory;
 pub(crate) mod partition;
 pub(crate) mod partitions;
 pub(crate) mod persister;
@@ -21,7 +22,7 @@ use kalda_model::{LeaderEpoch, TopicId};
 
 use tokio::sync::Notify;
 
-use crate::config::settings::{InternalTopic, Settings, ShareSettings};
+use crate::config::settings::{InternalTopic, Settings};
 use crate::coordinators::Coordinators;
 use crate::coordinators::runtime::{Hosted, LiveShard, Shards};
 use crate::node::Node;
@@ -85,15 +86,17 @@ pub(crate) fn stores_marks(image: &Image) -> bool {
 pub(crate) struct Shares {
     pub(crate) sessions: ShareSessions,
     pub(crate) partitions: SharePartitions,
+    pub(crate) memory: memory::QueueMemory,
     pub(crate) rules: KnownRules,
     /// Notified when the states of new partitions are created.
     pub(crate) initialized: Notify,
 }
 
 impl Shares {
-    pub(crate) fn new(settings: &ShareSettings) -> Self {
+    pub(crate) fn new(settings: &Settings) -> Self {
         Self {
-            sessions: ShareSessions::new(settings.sessions_max),
+            sessions: ShareSessions::new(settings.shares.sessions_max),
+            memory: memory::QueueMemory::new(settings.memory.for_queues()),
             partitions: SharePartitions::default(),
             rules: KnownRules::default(),
             initialized: Notify::new(),

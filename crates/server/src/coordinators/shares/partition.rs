@@ -6,19 +6,20 @@
 //! a time, for as long as there are changes.
 
 mod failed;
+mod writing;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kalda_coordinator::share::partition::{
     Acknowledged, Acknowledgement, Acquired, Acquisition, Clock, DeadLetters,
-    Fetched as ReadRecords, FetchedBatch, Member, SharePartition, StateWrite, WriteId,
+    Fetched as ReadRecords, FetchedBatch, Member, SharePartition, WriteId,
 };
-use kalda_coordinator::share::{Deliveries, ReadShareState, ShareKeyOf, WriteShareState};
+use kalda_coordinator::share::{Deliveries, ReadShareState, ShareKeyOf};
 use kalda_metadata::Image;
 use kalda_metadata::config::ShareStart;
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset};
-use kalda_net::task::spawn_local;
+use kalda_net::memory::Grant;
 use kalda_partitions::hosted::{
     Count, FetchedRecords, HostedPartition, ParkedFetch, ReadLimits, Reading, Records, TopicRef,
     Wanted, Who,
@@ -30,14 +31,20 @@ use kalda_storage::Uncached;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, oneshot};
 
+use super::persister;
 use super::reading::{Sizes, look_into};
 use super::rules::GroupRules;
 use super::waits::Waits;
-use super::{dead_letters, persister};
 use crate::coordinators::Coordinators;
 use crate::node::uncached::{Pages, swap_errors};
 use crate::replicas::Replicas;
 use crate::replicas::tier::{Search, Sought};
+
+/// What a share partition takes without records: itself, its key in the broker's map, and its small lists.
+const IDLE_BYTES: usize = size_of::<LivePartition>() + 512;
+
+/// After decoding so many records, a fetch begins no further read. A backlog of a few keys can have 200,000 that must wait.
+const DECODED_MAX: usize = 2_000;
 
 /// A share partition.
 #[derive(Debug)]
@@ -56,6 +63,8 @@ pub(crate) struct LivePartition {
 #[derive(Debug)]
 struct State {
     partition: SharePartition,
+    /// Its part of the memory for queues.
+    memory: Grant,
     state_epoch: i32,
     /// How large the records of the last read were.
     sizes: Sizes,
@@ -85,6 +94,8 @@ pub(crate) struct Fetched {
     pub(crate) acquired: Vec<Acquired>,
     /// The last read, if there was nothing more to read.
     pub(crate) seen: Option<FetchedRecords>,
+    /// Whether the search for records has stopped early, so that other clients get their turn.
+    pub(crate) has_more: bool,
 }
 
 impl Fetched {
@@ -149,6 +160,7 @@ impl LivePartition {
             partition.resume(marks, &rules.partition, clock(coordinators));
             Ok(Mutex::new(State {
                 partition,
+                memory: coordinators.share_groups.memory.grant(),
                 state_epoch: stored.state_epoch,
                 sizes: Sizes::default(),
                 places: None,
@@ -222,12 +234,14 @@ impl LivePartition {
         (max_bytes, pages): (usize, Pages),
     ) -> Result<Result<Fetched, Box<Uncached>>, ErrorCode> {
         let now_ms = coordinators.node.clock.monotonic_ms();
-        let mut state = self.lock()?;
+        let mut state = self.lock_for_fetch(coordinators)?;
         state.partition.expire(&rules.partition, now_ms);
         let mut records: Vec<Records> = Vec::new();
         let mut left_bytes = max_bytes;
         let (mut seen, mut missed) = (None, None);
         let (mut last_from, mut sent_last) = (None, None);
+        let mut decoded = 0;
+        let mut has_more = false;
         while !acquisition.is_over() && left_bytes > 0 {
             let Some(from) = state.partition.next_offset(&rules.partition) else {
                 state.is_full = true;
@@ -235,6 +249,10 @@ impl LivePartition {
             };
             // A client would skip a second excerpt of one batch.
             if last_from.replace(from) == Some(from) || Some(from) <= sent_last {
+                break;
+            }
+            if decoded >= DECODED_MAX {
+                has_more = true;
                 break;
             }
             let limits = ReadLimits {
@@ -296,6 +314,7 @@ impl LivePartition {
                 break;
             }
             state.sizes = batches.sizes();
+            decoded += keys.len().max(delayed.len());
             let before = acquisition.ranges().last().map(|range| range.last);
             let found =
                 ReadRecords { from, batches: &batches.batches, delayed: &delayed, keys: &keys };
@@ -318,7 +337,7 @@ impl LivePartition {
         if let Some(missed) = missed.filter(|_| records.is_empty()) {
             return Ok(Err(missed));
         }
-        let fetched = Fetched { records, acquired: acquisition.ranges().to_vec(), seen };
+        let fetched = Fetched { records, acquired: acquisition.ranges().to_vec(), seen, has_more };
         self.hosted.traffic.add(Count::BytesOut, fetched.len());
         Ok(Ok(fetched))
     }
@@ -497,73 +516,22 @@ impl LivePartition {
         self.lock().ok()?.partition.next_deadline_ms()
     }
 
+    /// Also tells the partition how far it may read ahead now.
+    fn lock_for_fetch(
+        &self,
+        coordinators: &Coordinators,
+    ) -> Result<parking_lot::MutexGuard<'_, State>, ErrorCode> {
+        let shares = &coordinators.share_groups;
+        let count = shares.partitions.count();
+        let mut state = self.lock()?;
+        let bytes_max = shares.memory.bytes_max(state.memory.bytes(), count);
+        state.partition.set_bytes_max(bytes_max);
+        Ok(state)
+    }
+
     fn lock(&self) -> Result<parking_lot::MutexGuard<'_, State>, ErrorCode> {
         let state = self.state.get().filter(|_| !self.is_closed());
         state.map(Mutex::lock).ok_or(ErrorCode::NotLeaderOrFollower)
-    }
-
-    /// Starts to write what has changed, unless a write is under way. Also starts to write dead letters.
-    fn write_changes(self: &Arc<Self>, coordinators: &Arc<Coordinators>, state: &mut State) {
-        if !state.writes_dead_letters && state.partition.has_archiving() {
-            state.writes_dead_letters = true;
-            let (partition, coordinators) = (Arc::clone(self), Arc::clone(coordinators));
-            spawn_local(async move {
-                dead_letters::write_dead_letters(&coordinators, &partition).await
-            });
-        }
-        if state.is_writing {
-            return;
-        }
-        let rules = GroupRules::of(coordinators, &coordinators.node.image(), &self.key.group);
-        if let Some(write) = state.partition.take_write(&rules.partition, clock(coordinators)) {
-            state.is_writing = true;
-            let (partition, coordinators) = (Arc::clone(self), Arc::clone(coordinators));
-            spawn_local(async move { partition.write_all(&coordinators, write).await });
-        }
-    }
-
-    async fn write_all(self: &Arc<Self>, coordinators: &Arc<Coordinators>, mut write: StateWrite) {
-        loop {
-            let id = write.id;
-            let state_epoch = self.lock().map(|state| state.state_epoch).unwrap_or_default();
-            let request = WriteShareState {
-                key: self.key.clone(),
-                state_epoch,
-                leader_epoch: self.leader_epoch.0,
-                start: Some(write.start),
-                done: write.done,
-                batches: write.batches,
-                marks: write.marks,
-            };
-            let stored =
-                persister::ask(coordinators, request).await.map_err(|error| self.refused(error));
-            if let Err(error) = stored {
-                let ShareKeyOf { group, partition, .. } = &self.key;
-                let topic = &self.hosted.topic;
-                tracing::debug!(%error, "the state of {group} in {topic}-{partition} is not stored");
-            }
-            let rules = GroupRules::of(coordinators, &coordinators.node.image(), &self.key.group);
-            let Ok(mut state) = self.lock() else { return };
-            let now_ms = coordinators.node.clock.monotonic_ms();
-            state.partition.on_written(id, stored.is_ok(), &rules.partition, now_ms);
-            for (_, sender) in state.acknowledging.extract_if(.., |(write, _)| *write == id) {
-                // The client may no longer wait.
-                let _gone = sender.send(stored);
-            }
-            state.wake_if_available();
-            let next = stored
-                .ok()
-                .and_then(|()| state.partition.take_write(&rules.partition, clock(coordinators)));
-            let Some(next) = next else {
-                state.is_writing = false;
-                if stored.is_ok() {
-                    self.write_changes(coordinators, &mut state);
-                }
-                drop(state);
-                return self.leave_if_retired(coordinators);
-            };
-            write = next;
-        }
     }
 }
 
@@ -573,6 +541,11 @@ fn clock(coordinators: &Coordinators) -> Clock {
 }
 
 impl State {
+    fn measure(&mut self) {
+        let places = self.places.as_ref().map_or(0, RecordPlaces::size_bytes);
+        self.memory.resize(IDLE_BYTES + self.partition.size_bytes() + places);
+    }
+
     /// Wakes the waiting fetches if there are records for them: released ones, or new ones after the
     /// group had too many.
     fn wake_if_available(&mut self) {

@@ -34,6 +34,11 @@ impl SharePartitions {
             hosted.ok_or_else(|| coordinators.node.why_not_hosted(topic, key.partition))?;
         let epoch =
             hosted.with_leader_log(LeaderEpoch::UNKNOWN, |_, state| state.leader_epoch())?;
+        if !coordinators.share_groups.memory.admits_partition()
+            && !self.live.lock().contains_key(key)
+        {
+            return Err(ErrorCode::CoordinatorNotAvailable);
+        }
         let (partition, before) = self.find_or_insert(key, &hosted, epoch);
         if let Some(before) = before {
             before.close();
@@ -55,6 +60,10 @@ impl SharePartitions {
         }
         let new = LivePartition::new(key.clone(), Arc::clone(hosted), epoch);
         (Arc::clone(&new), live.insert(key.clone(), new))
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.live.lock().len()
     }
 
     /// Removes a share partition, unless another has replaced it.

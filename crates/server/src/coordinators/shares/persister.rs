@@ -89,12 +89,7 @@ async fn once<R: StateRequest>(
     if coordinator != coordinators.node.id {
         return Box::pin(request.send(coordinators, coordinator)).await;
     }
-    let caller = Caller {
-        client_id: String::new(),
-        client_host: String::new(),
-        api_version: i16::MAX,
-        topics: None,
-    };
+    let caller = Caller { api_version: i16::MAX, ..Caller::default() };
     shares.ask(coordinators, key, &caller, request.clone()).await.flatten()
 }
 

@@ -23,7 +23,7 @@ pub(crate) async fn run(coordinators: Arc<Coordinators>) {
 }
 
 fn prune(node: &Node, shard: &LiveShard<ShareStateShard>) {
-    let Some(needed_from) = shard.observe(ShareStateShard::needed_from) else { return };
+    let Some(needed_from) = shard.observe_whole(ShareStateShard::needed_from) else { return };
     let now_ms = node.clock.wall_ms();
     let partition = shard.partition();
     let deleted = partition.try_leader_log(shard.leader_epoch(), |log, state| {

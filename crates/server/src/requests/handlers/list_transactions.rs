@@ -16,6 +16,8 @@ impl Handle for ListTransactionsRequest {
             unknown_state_filters: TransactionShard::unknown_states(&self.state_filters),
             ..ListTransactionsResponse::default()
         };
+        let state_bytes = cx.broker.coordinators.transactions.size_bytes();
+        let _room = super::list_groups::room_for_list(cx, state_bytes).await;
         let results = cx
             .broker
             .coordinators

@@ -147,6 +147,8 @@ families! { ALL;
 
     GROUP_MEMBERS: Gauge "kafka_consumergroup_members" ["consumergroup"] "members",
         "Members of the group.";
+    GROUPS_LEFT_OUT: Gauge "kalda_consumergroups_left_out" [] "groups",
+        "Groups without series on this page, because there are too many. Groups with members come first, then those that have committed last.";
     GROUP_STATE: Gauge "kalda_consumergroup_state" ["consumergroup", "type", "state"] "groups",
         "1 for the current state of the group.";
     GROUP_GENERATION: Gauge "kalda_consumergroup_generation" ["consumergroup"] "rebalances",
@@ -213,7 +215,7 @@ families! { ALL;
     MEMORY_LIMIT: Gauge "kalda_memory_limit_bytes" [] "bytes",
         "The setting memory.max.bytes, or else the memory limit of the container, the systemd unit or the machine at the start.";
     MEMORY_USED: Gauge "kalda_memory_used_bytes" ["share"] "bytes",
-        "Memory of large requests, of large responses and conversions, and of the readers of the console and the HTTP API.";
+        "Memory by its use: requests, responses, readers, fetch_sessions, replicas, producers, groups, transactions, share_state, queues, and other for the rest of the heap and the stacks.";
     FETCH_SESSIONS: Gauge "kalda_fetch_sessions" [] "sessions",
         "Fetch sessions of consumers and followers.";
     FETCH_SESSION_BYTES: Gauge "kalda_fetch_session_bytes" [] "bytes",
@@ -224,6 +226,12 @@ families! { ALL;
         "Memory of these producers.";
     PRODUCER_BYTES_MAX: Gauge "kalda_producer_state_max_bytes" [] "bytes",
         "The value of producer.state.max.bytes. Above it, some partitions refuse new producers.";
+    COORDINATOR_BYTES: Gauge "kalda_coordinator_state_bytes" [] "bytes",
+        "Memory of the groups, transactional ids and share state that this broker coordinates.";
+    COORDINATOR_BYTES_MAX: Gauge "kalda_coordinator_state_max_bytes" [] "bytes",
+        "An eighth of the memory limit. Above it, the broker refuses new groups and transactional ids.";
+    COORDINATOR_LEFT_OUT: Gauge "kalda_coordinator_unloaded_keys" [] "keys",
+        "Groups, transactional ids and share partitions that the broker loads only when a client needs them, for lack of memory.";
     UNLOADED: Gauge "kalda_unloaded_replicas" ["topic"] "partitions",
         "Replicas that the broker does not serve, because it had no memory for them at its start.";
     OPEN_FILES: Gauge "process_open_fds" [] "files",

@@ -1,5 +1,6 @@
 //! The groups that this broker coordinates.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,12 +15,18 @@ use kalda_partitions::TopicSettings;
 use super::families::{
     GROUP_GENERATION, GROUP_LAG, GROUP_LAG_RECORDS, GROUP_LAG_SECONDS, GROUP_LAG_SUM,
     GROUP_LAG_UNKNOWN, GROUP_MEMBERS, GROUP_OFFSET, GROUP_OFFSET_SUM, GROUP_STATE,
-    GROUP_THRESHOLD_RECORDS, GROUP_THRESHOLD_SECONDS, GROUP_UNREAD, SHARE_FAILED,
+    GROUP_THRESHOLD_RECORDS, GROUP_THRESHOLD_SECONDS, GROUP_UNREAD, GROUPS_LEFT_OUT, SHARE_FAILED,
     SHARE_FAILED_LEFT, SHARE_START,
 };
 use super::lag::{Lags, Position};
 use super::shares;
 use crate::requests::broker::Broker;
+
+/// What a group costs on the page and in the alerts, and what each of its partitions adds.
+const GROUP_BYTES: usize = 4 << 10;
+const POSITION_BYTES: usize = 1 << 10;
+/// The most groups without members on a page. They must leave series for the topics.
+const IDLE_MAX: usize = 10_000;
 
 /// A group, and its part of the positions.
 struct Group {
@@ -36,6 +43,7 @@ pub(super) struct Groups {
     groups: Vec<Group>,
     positions: Vec<Position>,
     failed: Vec<Failed>,
+    left_out: usize,
 }
 
 /// The failed records of a share group in a partition.
@@ -52,16 +60,9 @@ type Reading<'a> = BTreeMap<&'a str, (&'a Arc<TopicImage>, BTreeMap<i32, Option<
 impl Groups {
     /// Reads the state of all groups. Deleted topics are skipped.
     pub(super) async fn collect(broker: &Arc<Broker>, image: &Image, lags: &Lags) -> Self {
-        let mut summaries = Vec::new();
-        for shard in broker.coordinators.groups.all() {
-            // The coordinator serves requests between two groups.
-            for id in shard.observe(|shard| shard.group_ids()).unwrap_or_default() {
-                let summary = shard.observe(|shard| shard.summary(&id)).flatten();
-                summaries.extend(summary.map(|summary| (id, summary)));
-            }
-        }
+        let (summaries, left_out) = summaries(broker, image);
         let (starts, failed) = shares::starts(broker, image, &lags.peers, &summaries).await;
-        let mut seen = Self::default();
+        let mut seen = Self { left_out, ..Self::default() };
         for (at, (id, summary)) in summaries.into_iter().enumerate() {
             let reading =
                 reading(image, &summary, |topic, index| starts.get(&(at, topic, index)).copied());
@@ -105,6 +106,7 @@ impl Groups {
 
     /// Writes the metrics of all groups. Those that the alerts need come first.
     pub(super) fn write(&self, page: &mut Page) {
+        page.single(&GROUPS_LEFT_OUT, self.left_out);
         page.family(&GROUP_STATE);
         for Group { labels, summary, .. } in &self.groups {
             page.value(
@@ -210,6 +212,42 @@ impl Group {
     fn is_share(&self) -> bool {
         self.summary.group_type == "share"
     }
+}
+
+/// The groups that fit into their memory, and the number of the others.
+fn summaries(broker: &Broker, image: &Image) -> (Vec<(String, GroupSummary)>, usize) {
+    let mut room = broker.node.config.settings.memory.for_group_metrics();
+    let idle_max = IDLE_MAX.min(room / 8 / GROUP_BYTES);
+    let shards = broker.coordinators.groups.all();
+    let (mut active, mut idle, mut count) = (Vec::new(), Vec::new(), 0);
+    for shard in &shards {
+        let found = shard.observe(|shard| shard.in_use(idle_max)).unwrap_or_default();
+        count += found.count + shard.left_out();
+        active.extend(found.active.into_iter().map(|id| (id, shard)));
+        idle.extend(found.idle.into_iter().map(|(at_ms, id)| (Reverse(at_ms), id, shard)));
+        idle.sort_by_key(|(at_ms, ..)| *at_ms);
+        idle.truncate(idle_max);
+    }
+    let mut summaries = Vec::new();
+    for (id, shard) in active.into_iter().chain(idle.into_iter().map(|(_, id, shard)| (id, shard)))
+    {
+        // The coordinator serves requests between two groups.
+        let Some(summary) = shard.observe(|shard| shard.summary(&id)).flatten() else {
+            count -= 1;
+            continue;
+        };
+        let positions: usize =
+            reading(image, &summary, |_, _| None).values().map(|(_, all)| all.len()).sum();
+        // Each series repeats the id.
+        let bytes = GROUP_BYTES + positions * POSITION_BYTES + (positions + 1) * 8 * id.len();
+        if bytes <= room {
+            room -= bytes;
+            summaries.push((id, summary));
+        }
+    }
+    summaries.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+    let left_out = count - summaries.len();
+    (summaries, left_out)
 }
 
 fn reading<'a>(

@@ -197,9 +197,7 @@ pub(super) fn disk_traffic() -> Option<(u64, u64)> {
 
 /// Known on Linux only.
 pub(super) fn resident_bytes() -> Option<u64> {
-    let pages = std::fs::read_to_string("/proc/self/statm").ok()?;
-    let resident: u64 = pages.split(' ').nth(1)?.parse().ok()?;
-    Some(resident * rustix::param::page_size() as u64)
+    Some(crate::node::heap::Resident::now()?.total as u64)
 }
 
 /// Known on Linux only. Since version 6.2 the size of the directory is the number of descriptors,

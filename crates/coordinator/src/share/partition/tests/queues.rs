@@ -18,6 +18,8 @@ struct Queue {
     /// The monotonic clock of this leader is so far ahead.
     skew_ms: i64,
     stored: Deliveries,
+    /// What the leader allows the partition.
+    bytes_max: usize,
 }
 
 impl Queue {
@@ -36,6 +38,7 @@ impl Queue {
             now_ms: 0,
             skew_ms: 0,
             stored: Deliveries { start: Some(Offset(0)), ..Deliveries::default() },
+            bytes_max: usize::MAX,
         }
     }
 
@@ -45,6 +48,7 @@ impl Queue {
 
     fn fetch(&mut self, records_max: i64) -> Vec<Acquired> {
         let now_ms = self.clock().now_ms;
+        self.partition.set_bytes_max(self.bytes_max);
         self.partition.expire(&self.settings, now_ms);
         let mut acquisition =
             Acquisition::new(Wanted { member: ANNA, records_max, is_strict: true, range_len: 500 });
@@ -244,6 +248,27 @@ fn a_key_that_waits_blocks_only_itself() {
     assert_eq!(words(&queue.fetch(10)), "1-1*1 3-3*1 5-6*1 8-9*1");
 }
 
+#[test]
+fn a_backlog_is_read_ahead_only_as_far_as_the_memory_allows() {
+    let mut queue = Queue::new(5_000, 7);
+    queue.bytes_max = 20_000;
+    let mut accepted = 0;
+    while accepted < queue.len {
+        let acquired = queue.fetch(100);
+        assert!(!acquired.is_empty(), "the queue stops at {accepted}");
+        assert!(queue.partition.size_bytes() < 25_000, "{}", queue.partition.size_bytes());
+        for range in acquired {
+            queue.acknowledge(range.first.0, range.last.0, ACCEPT);
+            accepted += range.last.0 - range.first.0 + 1;
+        }
+        queue.store(true);
+        if accepted % 50 == 0 {
+            queue.change_leader();
+        }
+    }
+    assert_eq!(queue.stored.start, Some(Offset(queue.len)));
+}
+
 #[derive(Clone, Debug)]
 enum Event {
     Fetch(i64),
@@ -254,6 +279,8 @@ enum Event {
     /// A restore or a mirror gives the state to another cluster.
     Copy,
     Retry,
+    /// Other queues take or free memory.
+    Memory(usize),
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -264,6 +291,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => Just(Event::Leader),
         1 => Just(Event::Copy),
         1 => Just(Event::Retry),
+        1 => prop_oneof![0..1_500_usize, Just(usize::MAX)].prop_map(Event::Memory),
     ]
 }
 
@@ -324,6 +352,7 @@ impl Seen {
                 assert_eq!(queue.stored.clone().into_progress(), Some(progress));
                 self.apply(queue, &Event::Leader);
             }
+            Event::Memory(bytes_max) => queue.bytes_max = bytes_max,
             Event::Retry => {
                 queue.partition.retry(&[(0, i64::MAX)], Offset(0));
                 queue.store(true);

@@ -2,7 +2,7 @@
 
 use std::sync::mpsc;
 
-use kalda_coordinator::{DescribeGroup, FetchOffsets, GroupShard, ShardRequest};
+use kalda_coordinator::{DescribeGroup, FetchOffsets, GroupShard, ListGroups, ShardRequest};
 use kalda_model::WallMs;
 use kalda_partitions::hosted::{Appending, ProduceWaits};
 use kalda_protocol::messages::describe_groups::DescribedGroup;
@@ -64,7 +64,9 @@ pub(super) async fn commit(rig: &Rig, offset: i64) -> ErrorCode {
 
 async fn commit_at(rig: &Rig, shard: &Arc<LiveShard<GroupShard>>, offset: i64) -> ErrorCode {
     committed_code(
-        shard.ask(&rig.broker.coordinators, &caller(9), commit_request(offset), None).await,
+        shard
+            .ask(&rig.broker.coordinators, Some("g"), &caller(9), commit_request(offset), None)
+            .await,
     )
 }
 
@@ -235,8 +237,8 @@ fn a_coordinator_of_an_older_epoch_appends_nothing() {
         assert_eq!(commit(&rig, 7).await, ErrorCode::None);
         assert_eq!(committed(&rig).await, Ok(7));
         // It does not respond from memory either.
-        let list = ListGroupsRequest::default();
-        let listed = old.ask(&rig.broker.coordinators, &caller(5), list, None).await;
+        let list = ListGroups { request: ListGroupsRequest::default(), bytes_max: usize::MAX };
+        let listed = old.ask(&rig.broker.coordinators, None, &caller(5), list, None).await;
         assert_eq!(listed, Ok(Err(ErrorCode::NotCoordinator)));
     });
 }
@@ -276,7 +278,7 @@ fn clients_get_an_error_while_the_coordinator_loads() {
         rig.move_away_and_back::<GroupShard>().await;
         assert_eq!(committed(&rig).await, Err(ErrorCode::CoordinatorLoadInProgress));
         assert_eq!(commit(&rig, 6).await, ErrorCode::CoordinatorLoadInProgress);
-        let list = ListGroupsRequest::default();
+        let list = ListGroups { request: ListGroupsRequest::default(), bytes_max: usize::MAX };
         let listed = rig
             .broker
             .coordinators

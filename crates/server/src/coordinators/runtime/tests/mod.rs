@@ -3,6 +3,7 @@
 
 mod groups;
 mod leadership_check;
+mod memory;
 mod shares;
 mod three_brokers;
 mod transactions;
@@ -212,6 +213,7 @@ fn run<T>(test: impl Future<Output = T>) -> T {
 
 fn caller(api_version: i16) -> Caller {
     Caller {
+        user: "u".into(),
         client_id: "test".to_owned(),
         client_host: "/127.0.0.1".to_owned(),
         api_version,

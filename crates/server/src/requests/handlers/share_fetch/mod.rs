@@ -235,7 +235,7 @@ struct Fetch<'a> {
 struct Found {
     results: Vec<(Partition, Result<Fetched, ErrorCode>)>,
     has_results: bool,
-    /// Whether a filter has passed none of the records that were read. The next ones may match.
+    /// Whether a filter has passed none of the records that were read, or they must all wait. The next ones may do.
     has_more: bool,
     /// The partitions without records.
     empty: Vec<Partition>,
@@ -308,6 +308,10 @@ impl Fetch<'_> {
                 }
                 Err(error) => Err(error),
             };
+            if fetched.as_ref().is_ok_and(|(_, fetched)| fetched.has_more) {
+                found.has_more = true;
+                tokio::task::yield_now().await;
+            }
             let fetched = match (fetched, view) {
                 (Ok((live, all)), Ok(Some(view))) if !all.acquired.is_empty() => {
                     found.has_more = true;

@@ -49,7 +49,11 @@ impl Fetch<'_> {
         let (acquired, gaps) = split(&tested, &shown.offsets);
         // If the gaps are not stored, the next leader filters their records again.
         let _stored = live.acknowledge(&broker.coordinators, rules, self.number, &gaps)?;
-        Ok(Fetched { records: vec![Records::Bytes(shown.batches.into())], acquired, seen: None })
+        Ok(Fetched {
+            records: vec![Records::Bytes(shown.batches.into())],
+            acquired,
+            ..Fetched::default()
+        })
     }
 
     /// Gives the partition the schemas with which it decides whether a dead letter may have a copy of its record.
