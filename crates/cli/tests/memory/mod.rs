@@ -1,5 +1,6 @@
 //! Small input that expands, sent to a node with 256 MiB. The node stays below that, and serves another client.
 
+mod coordinators;
 mod expanding;
 mod http;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{GroupListing, ResourceKind};
 use kalda_client::{ConsumedRecord, Error, TopicPartition};
-use kalda_inspect::groups::{Group, Kind, Topics, survey};
+use kalda_inspect::groups::{Group, Kind, Topics, survey, survey_one};
 use kalda_inspect::queue::{self, Mark};
 use kalda_protocol::ErrorCode;
 use serde_json::{Value, json};
@@ -125,7 +125,7 @@ pub(super) async fn delete(call: &Call<'_>, group: &str) -> Result<Value, Failur
 /// `GET /api/groups/{group}`
 pub(super) async fn describe(call: &Call<'_>, group: &str) -> Result<Value, Failure> {
     let admin = call.admin().with_timeout(PATIENCE);
-    let found = survey(&admin, |listed| listed.group_id == group, Topics::OfGroups).await?;
+    let found = survey_one(&admin, &group).await?;
     let Some(own) = found.groups.first() else {
         if !found.gaps.is_empty() {
             return Err(Error::Timeout(format!(

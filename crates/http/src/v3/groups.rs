@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{GroupDescription, GroupMember};
 use kalda_client::{Error, TopicPartition};
-use kalda_inspect::groups::{Topics, survey};
+use kalda_inspect::groups::survey_one;
 use serde_json::Value;
 
 use super::topics::place;
@@ -29,10 +29,11 @@ struct Lag<'a> {
 }
 
 pub(crate) async fn groups(call: Call<'_>) -> Reply {
-    let mut listed = call.admin().list_groups().await?;
-    listed.retain(|it| {
-        it.is_of_consumers() && call.named("group").is_none_or(|id| id == it.group_id)
-    });
+    let mut listed = match call.named("group") {
+        Some(group) => Vec::from_iter(call.admin().find_group(group).await?),
+        None => call.admin().list_groups().await?,
+    };
+    listed.retain(|it| it.is_of_consumers());
     if listed.is_empty() && call.named("group").is_some() {
         // Tells a missing group from a missing right.
         describe(&call, call.name("group")).await?;
@@ -144,7 +145,7 @@ async fn measure<'a>(
     call: &Call<'_>,
     group: &'a GroupDescription,
 ) -> Result<Vec<Lag<'a>>, Failure> {
-    let found = survey(&call.admin(), |it| it.group_id == group.group_id, Topics::OfGroups).await?;
+    let found = survey_one(&call.admin(), &group.group_id).await?;
     // The format of the response has no value for an unknown lag.
     let unknown = |why: String| Failure::from(Error::Timeout(format!("The lag is unknown: {why}")));
     let Some(own) = found.groups.first() else {

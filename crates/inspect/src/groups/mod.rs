@@ -192,13 +192,37 @@ impl Group {
 /// No broker responds.
 pub async fn survey(
     admin: &Admin,
+    is_wanted: impl FnMut(&GroupListing) -> bool,
+    topics: Topics<'_>,
+) -> Result<Survey> {
+    survey_listed(admin, None, is_wanted, topics).await
+}
+
+/// As [`survey`], for one group. Kalda's brokers do not list the others.
+///
+/// # Errors
+/// As [`survey`].
+pub async fn survey_one(admin: &Admin, group: &str) -> Result<Survey> {
+    survey_listed(admin, Some(group), |_| true, Topics::OfGroups).await
+}
+
+async fn survey_listed(
+    admin: &Admin,
+    only: Option<&str>,
     mut is_wanted: impl FnMut(&GroupListing) -> bool,
     topics: Topics<'_>,
 ) -> Result<Survey> {
     let mut listing = JoinSet::new();
     for node in admin.nodes().await? {
         let admin = admin.clone();
-        listing.spawn(async move { (admin.list_groups_at(node.id).await, node) });
+        let only = only.map(str::to_owned);
+        listing.spawn(async move {
+            let listed = match only {
+                Some(group) => admin.find_group_at(node.id, &group).await.map(Vec::from_iter),
+                None => admin.list_groups_at(node.id).await,
+            };
+            (listed, node)
+        });
     }
     let (mut failed, mut asked) = (BTreeMap::new(), JoinSet::new());
     // A broker that does not respond must not delay the questions to the others.

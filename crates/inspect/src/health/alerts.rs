@@ -9,7 +9,8 @@ use kalda_client::{Admin, Error};
 use kalda_extensions::calls::backup::Query;
 use kalda_extensions::calls::losses::ALERT as LOST_RECORDS;
 use kalda_extensions::calls::node::{
-    DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW, NodeQuery, RefusedConnection, SlowDisk,
+    COORDINATOR_MEMORY, CoordinatorMemory, DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW, NodeQuery,
+    RefusedConnection, SlowDisk,
 };
 use kalda_extensions::jobs::{self, JobStatus};
 use kalda_model::BrokerId;
@@ -19,8 +20,14 @@ use tokio::task::JoinSet;
 use super::cause;
 
 /// Alerts about the current state, which the report contains already.
-const CURRENT: &[&str] =
-    &["BrokerDown", "LeaderlessPartitions", "UnderMinIsr", DISK_SLOW, LOST_RECORDS];
+const CURRENT: &[&str] = &[
+    "BrokerDown",
+    "LeaderlessPartitions",
+    "UnderMinIsr",
+    DISK_SLOW,
+    LOST_RECORDS,
+    COORDINATOR_MEMORY,
+];
 /// The rule of a broker that does not respond to this client.
 const UNREACHABLE: &str = "UnreachableBroker";
 /// The rule of a broker that has just refused a connection.
@@ -60,7 +67,9 @@ pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Valu
             let refusing = NodeQuery::RefusingPartitions.to_string();
             let refusing = refused_producers(id, &admin.query_kalda(id, &refusing).await?);
             let refused = admin.query_kalda(id, &NodeQuery::RefusedConnection.to_string()).await?;
+            let memory = admin.query_kalda(id, &NodeQuery::CoordinatorMemory.to_string()).await?;
             let refusing = refusing.into_iter().chain(refused_connection(id, &refused));
+            let refusing = refusing.chain(coordinator_memory(id, &memory));
             Ok([Vec::from_iter(refusing), with_short_disks(parse(&alerts), &short), lost].concat())
         }
     });
@@ -162,6 +171,18 @@ fn refused_producers(broker: BrokerId, count: &str) -> Option<Value> {
     }))
 }
 
+/// The alert of a broker that has little or no memory left for new groups and transactional ids.
+fn coordinator_memory(broker: BrokerId, result: &str) -> Option<Value> {
+    let memory: CoordinatorMemory = serde_json::from_str(result).ok()?;
+    Some(json!({
+        "rule": COORDINATOR_MEMORY,
+        "subject": broker.to_string(),
+        "isCritical": memory.is_full(),
+        "text": format!("broker {broker} {memory}"),
+        "command": "doctor",
+    }))
+}
+
 /// The alert of a broker at a limit of connections. One client at its own limit does not degrade the cluster.
 fn refused_connection(broker: BrokerId, result: &str) -> Option<Value> {
     let RefusedConnection { reason, only_from } = serde_json::from_str(result).ok()?;
@@ -195,8 +216,8 @@ pub fn is_unreachable(alerts: &[Value], broker: BrokerId) -> bool {
     alerts.iter().any(|it| it["rule"] == UNREACHABLE && it["subject"] == subject.as_str())
 }
 
-/// The texts of the alerts that make the cluster degraded: a disk is slow or refuses producers, replicas stay closed, or
-/// clients cannot connect to a broker, or will not within a day.
+/// The texts of the alerts that make the cluster degraded: a disk is slow or refuses producers, replicas stay closed, new
+/// groups are refused, or clients cannot connect to a broker, or will not within a day.
 pub(super) fn refused_clients(alerts: &[Value]) -> impl Iterator<Item = &str> {
     let is_refused = |alert: &&Value| {
         let is_of = |rule| alert["rule"].as_str() == Some(rule);
@@ -205,7 +226,8 @@ pub(super) fn refused_clients(alerts: &[Value]) -> impl Iterator<Item = &str> {
             || is_of(DISK_SLOW)
             || is_of(UNLOADED)
             || is_of(UNREACHABLE)
-            || ((is_of(CERTIFICATE) || is_of(CONNECTION_LIMIT)) && alert["isCritical"] == true)
+            || ([CERTIFICATE, CONNECTION_LIMIT, COORDINATOR_MEMORY].into_iter().any(is_of)
+                && alert["isCritical"] == true)
     };
     alerts.iter().filter(is_refused).filter_map(|alert| alert["text"].as_str())
 }

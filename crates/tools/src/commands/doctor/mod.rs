@@ -188,6 +188,7 @@ async fn examine(
     notes.extend(jobs.1);
     checked.extend(jobs.0.map(|findings| ("Jobs", findings)));
     checked.extend(work::producers(&state, target).map(|findings| ("Producers", findings)));
+    checked.extend(work::coordinators(&state, target).map(|findings| ("Memory", findings)));
     checked.extend(work::failed_records(&state, target).map(|findings| ("Queues", findings)));
     checked.extend(work::blocked(&state, target).map(|findings| ("Blocked work", findings)));
     checked.extend(losses::check(&state, target).map(|findings| ("Lost records", findings)));

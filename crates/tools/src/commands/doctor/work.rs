@@ -1,6 +1,7 @@
 //! What clients work on: transactions that never end, and jobs that fail.
 
 use kalda_client::Admin;
+use kalda_extensions::calls::node::COORDINATOR_MEMORY;
 use kalda_extensions::jobs::{HOLD, JobStatus, State};
 use kalda_inspect::health::ClusterState;
 use kalda_inspect::transactions::{Open, search};
@@ -87,4 +88,19 @@ pub(super) fn producers(state: &ClusterState, target: &Target) -> Option<Vec<Fin
         target.command("broker alter --all -c producer.id.expiration.ms=3600000")
     );
     Some(vec![Finding::new(format!("Too many producers: {text}."), fix)])
+}
+
+/// `None` unless a broker is short of memory for groups and transactional ids.
+pub(super) fn coordinators(state: &ClusterState, target: &Target) -> Option<Vec<Finding>> {
+    let fix = format!(
+        "Let applications reuse their group ids and transactional ids. Give the brokers more memory, lower offsets.retention.minutes or transactional.id.expiration.ms, or delete abandoned groups: {}",
+        target.command("group delete --prefix BEGINNING-OF-THEIR-IDS")
+    );
+    let alerts = state.alerts.iter().filter(|it| it["rule"] == COORDINATOR_MEMORY);
+    let texts = alerts.filter_map(|alert| alert["text"].as_str());
+    let findings =
+        Vec::from_iter(texts.map(|text| {
+            Finding::new(format!("Too many groups or transactional ids: {text}."), &*fix)
+        }));
+    (!findings.is_empty()).then_some(findings)
 }

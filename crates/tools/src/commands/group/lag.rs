@@ -3,11 +3,10 @@
 use std::io::Write as _;
 use std::time::Duration;
 
-use kalda_inspect::groups::{Group, Kind, Topics, survey};
+use kalda_inspect::groups::{Group, Kind, survey_one};
 use serde_json::json;
 
 use crate::commands::Request;
-use crate::commands::request::unknown;
 use crate::failure::{Failure, Outcome};
 use crate::options::Format;
 use crate::output::{complain, stdout};
@@ -17,17 +16,13 @@ use crate::table::{Table, cells};
 const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(super) fn print(request: &Request) -> Outcome {
-    let (name, format, mut others) = (request.name(), Format::of(&request.parsed)?, Vec::new());
+    let (name, format) = (request.name(), Format::of(&request.parsed)?);
     let found = request.connected(async |client| {
-        let is_wanted = |group: &kalda_client::admin::GroupListing| {
-            others.push(group.group_id.clone());
-            group.group_id == name
-        };
-        Ok(survey(&client.admin().with_timeout(PATIENCE), is_wanted, Topics::OfGroups).await?)
+        Ok(survey_one(&client.admin().with_timeout(PATIENCE), name).await?)
     })?;
     let group = match (found.groups.first(), &*found.gaps) {
         (Some(group), _) => group,
-        (None, []) => return Err(unknown("group", name, others.iter().map(String::as_str))),
+        (None, []) => return Err(super::unknown_group(request)),
         (None, gaps) => {
             return Err(Failure::Message(format!(
                 "The state of group {name} is unknown: {}.",

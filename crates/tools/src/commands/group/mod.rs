@@ -1,9 +1,10 @@
 //! `kalda group`: the same verbs for consumer, share and streams groups.
 
+mod delete;
 mod lag;
 mod seek;
 
-use kalda_client::admin::{ConfigResource, GroupListing, Operation, ResourceKind, ResourceType};
+use kalda_client::admin::{ConfigResource, GroupListing, ResourceType};
 use kalda_inspect::groups::Kind;
 use serde_json::json;
 
@@ -51,25 +52,34 @@ pub(super) fn command() -> Command {
                 yes(),
                 json(),
             ]),
-        Command::of_cluster("delete", "Deletes a group that has no members, with its offsets.", delete)
+        Command::of_cluster("delete", "Deletes a group that has no members, with its offsets.", delete::run)
             .needs("Delete on the group")
             .example("group delete billing")
-            .args([operand("GROUP"), dry_run(), yes(), json()]),
+            .args([operand("GROUP"), flag("prefix", "Delete all groups without members whose ids begin with GROUP."), dry_run(), yes(), json()]),
     ])
 }
 
-fn groups(request: &Request) -> Outcome<Vec<GroupListing>> {
-    request.connected(async |client| Ok(client.admin().list_groups().await?))
+fn find(request: &Request) -> Outcome<Option<GroupListing>> {
+    request.connected(async |client| Ok(client.admin().find_group(request.name()).await?))
 }
 
-fn find<'a>(request: &Request, all: &'a [GroupListing]) -> Outcome<&'a GroupListing> {
-    let found = all.iter().find(|it| it.group_id == request.name());
-    found.ok_or_else(|| unknown("group", request.name(), all.iter().map(|it| &*it.group_id)))
+fn require(request: &Request) -> Outcome<GroupListing> {
+    find(request)?.ok_or_else(|| unknown_group(request))
+}
+
+/// Only the suggestion of another name needs all groups.
+fn unknown_group(request: &Request) -> Failure {
+    let all = request.connected(async |client| Ok(client.admin().list_groups().await?));
+    unknown("group", request.name(), all.iter().flatten().map(|it| &*it.group_id))
+}
+
+/// Brokers before Kafka 2.6 list no state.
+fn is_idle(group: &GroupListing) -> bool {
+    ["", "empty", "dead"].iter().any(|state| group.state.eq_ignore_ascii_case(state))
 }
 
 fn require_idle(group: &GroupListing) -> Outcome {
-    // Brokers before Kafka 2.6 list no state.
-    match ["", "empty", "dead"].contains(&&*group.state.to_lowercase()) {
+    match is_idle(group) {
         true => Ok(()),
         false => Err(Failure::Message(format!(
             "The group {} has members. Stop them first.",
@@ -79,10 +89,29 @@ fn require_idle(group: &GroupListing) -> Outcome {
 }
 
 fn list(request: &Request) -> Outcome {
-    let mut all = groups(request)?;
-    all.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    let (mut all, mut short) = (Vec::new(), Vec::new());
+    request.connected(async |client| {
+        let admin = client.admin();
+        for node in admin.nodes().await? {
+            let (groups, is_complete) = admin.list_some_groups_at(node.id).await?;
+            all.extend(groups);
+            if !is_complete {
+                short.push(node.id);
+            }
+        }
+        Ok(())
+    })?;
+    // A group whose coordinator has just moved may be listed twice.
+    all.sort();
+    all.dedup_by(|a, b| a.group_id == b.group_id);
     let rows = Vec::from_iter(all.iter().map(|it| cells![it.group_id, it.group_type, it.state]));
-    print_table(Format::of(&request.parsed)?, &["GROUP", "TYPE", "STATE"], &rows)
+    print_table(Format::of(&request.parsed)?, &["GROUP", "TYPE", "STATE"], &rows)?;
+    match short.first() {
+        None => Ok(()),
+        Some(broker) => Err(Failure::Message(format!(
+            "The list is incomplete: broker {broker} has more groups than it has memory to list. `kalda doctor` says more."
+        ))),
+    }
 }
 
 fn describe(request: &Request) -> Outcome {
@@ -92,7 +121,7 @@ fn describe(request: &Request) -> Outcome {
     if !request.parsed.has("members") && !request.parsed.has("topology") {
         return lag::print(request);
     }
-    let kind = Kind::of(find(request, &groups(request)?)?);
+    let kind = Kind::of(&require(request)?);
     if request.parsed.has("topology") && kind != Kind::Streams {
         return Err(Failure::usage("Only a streams group has a topology."));
     }
@@ -122,16 +151,4 @@ fn alter(request: &Request) -> Outcome {
         settings::alter(request, &client.admin(), (&resource(request), &owner), &changes).await
     })?;
     settings::report(request, &owner, &changes, json!({ "group": request.name() }))
-}
-
-fn delete(request: &Request) -> Outcome {
-    let name = request.name();
-    require_idle(find(request, &groups(request)?)?)?;
-    request.confirm(&format!("Delete the group {name} with its offsets"))?;
-    request.connected(async |client| {
-        let admin = client.admin();
-        request.check_right(&admin, Operation::Delete, (ResourceKind::Group, name)).await?;
-        if request.is_dry_run() { Ok(()) } else { Ok(admin.delete_group(name).await?) }
-    })?;
-    request.report(["Deleted", "delete"], &format!("group {name}"), json!({ "group": name }))
 }

@@ -8,7 +8,7 @@ use kalda_client::{Admin, ErrorCode, TopicPartition};
 use kalda_inspect::reset::{self, Move, Target};
 use kalda_model::WallMs;
 
-use super::{Kind, find, groups, require_idle};
+use super::{Kind, find, require_idle, unknown_group};
 use crate::commands::Request;
 use crate::failure::{Blame, Failure, Outcome};
 use crate::kafka::consumer_groups::reset::{self as of_kafka, Plan};
@@ -26,14 +26,14 @@ pub(super) fn run(request: &Request) -> Outcome {
     let to = to.ok_or_else(|| Failure::usage(format!("--to takes {TARGETS}")))?;
     let topics: Result<Vec<_>, _> = parsed.values("topic").map(TopicArg::parse).collect();
     let topics = topics.map_err(Failure::usage)?;
-    let (kind, is_running) = match find(request, &groups(request)?) {
-        Ok(group) if Kind::of(group) == Kind::Consumer => {
-            (Kind::Consumer, require_idle(group).is_err())
+    let (kind, is_running) = match find(request)? {
+        Some(group) if Kind::of(&group) == Kind::Consumer => {
+            (Kind::Consumer, require_idle(&group).is_err())
         }
         // Their members have state that a new position would not fit.
-        Ok(group) => require_idle(group).map(|()| (Kind::of(group), false))?,
-        Err(_) if parsed.has("new") && !topics.is_empty() => (Kind::Consumer, false),
-        Err(unknown) => return Err(unknown),
+        Some(group) => require_idle(&group).map(|()| (Kind::of(&group), false))?,
+        None if parsed.has("new") && !topics.is_empty() => (Kind::Consumer, false),
+        None => return Err(unknown_group(request)),
     };
     let moves = request.connected(async |client| {
         let admin = client.admin();

@@ -73,7 +73,7 @@ fn create(request: &Request) -> Outcome {
     let resource = ConfigResource { kind: ResourceType::Group, name: group.to_owned() };
     request.connected(async |client| {
         let admin = client.admin();
-        if admin.list_groups().await?.iter().any(|known| known.group_id == group) {
+        if admin.find_group(group).await?.is_some() {
             return Err(Failure::Message(format!(
                 "The group {group} exists. `kalda group alter` changes its settings."
             )));

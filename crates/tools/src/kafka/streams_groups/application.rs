@@ -82,7 +82,7 @@ pub fn run(call: &Call) -> Outcome {
 
 async fn act(parsed: &Parsed, admin: &Admin, output: &mut Output) -> Outcome {
     let group = parsed.value("application-id")?.unwrap_or_default();
-    let listed = admin.list_groups().await?.into_iter().find(|it| it.group_id == group);
+    let listed = admin.find_group(group).await?;
     let is_active = listed.is_some_and(|it| !["Empty", "Dead"].contains(&it.state.as_str()));
     if is_active && parsed.has("force") {
         writeln!(output, "Force deleting all active members in the group: {group}")?;
