@@ -124,7 +124,7 @@ impl Deleted {
     /// Checks that [`Self::undelete`] would succeed.
     ///
     /// # Errors
-    /// As there.
+    /// The controller would refuse to bring the topic back, or the cluster fails.
     pub async fn check(&self, admin: &Admin, name: &str) -> Result<()> {
         send(admin, DeletedTopicStep { validate_only: true, ..self.step(name) }).await
     }
@@ -188,7 +188,7 @@ impl Deleted {
     /// Checks that the user may [`Self::purge`] the topic.
     ///
     /// # Errors
-    /// As there.
+    /// The controller would refuse the purge, or the cluster fails.
     pub async fn check_purge(&self, admin: &Admin) -> Result<()> {
         send(
             admin,

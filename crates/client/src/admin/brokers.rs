@@ -66,7 +66,8 @@ impl Admin {
         .await
     }
 
-    /// Reads the alerts or the history of a node of Kalda, as JSON. Returns an empty text for other nodes.
+    /// Sends one of Kalda's own calls, which Kafka's protocol lacks, to a node, and returns the text of its result. The
+    /// text is empty if the node does not know the call, as Apache Kafka knows none.
     ///
     /// # Errors
     /// The node returns an error, or does not respond in time.

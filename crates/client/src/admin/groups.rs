@@ -325,7 +325,7 @@ impl Admin {
     /// them in the same step. They rejoin, and continue at the committed offsets.
     ///
     /// # Errors
-    /// As there. Apache Kafka refuses a group with members with `UNKNOWN_MEMBER_ID`.
+    /// Those of `alter_group_offsets`. Apache Kafka refuses a group with members with `UNKNOWN_MEMBER_ID`.
     pub async fn seek_group(&self, group: &str, offsets: &CommittedOffsets) -> Result<()> {
         self.with_retries("offsetCommit", async || {
             let (_, connection) = coordinator::reach(&self.cluster, group).await?;

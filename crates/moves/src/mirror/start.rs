@@ -34,7 +34,7 @@ pub struct StartOptions {
 /// Starts the mirror, or changes the one from the same source. Returns the selected topics.
 ///
 /// # Errors
-/// A cluster cannot be reached, or something is in the way. The error names all topics that are.
+/// A cluster cannot be reached, or topics cannot be mirrored. The error names each such topic with the cause.
 pub async fn start(
     clusters: Clusters<'_>,
     options: StartOptions,
@@ -46,7 +46,7 @@ pub async fn start(
 /// As [`start`], for a plan with a `registry`.
 ///
 /// # Errors
-/// The same.
+/// Those of [`start`], or the schemas of the registry cannot be copied.
 pub async fn start_with(
     clusters: Clusters<'_>,
     registry: Option<&OtherRegistry>,
