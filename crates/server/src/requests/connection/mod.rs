@@ -4,6 +4,7 @@
 //! Produce requests overlap, so that a pipelining producer does not need a flush for each request.
 
 mod frames;
+mod in_place;
 mod large;
 mod page_cache;
 mod response;
@@ -19,7 +20,6 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::task::{Poll, Waker, ready};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
 use kalda_model::{BrokerEpoch, BrokerId, MonotonicMs};
 use kalda_net::Stream;
 use kalda_protocol::{ApiKey, ErrorCode};
@@ -33,9 +33,9 @@ pub(crate) use response::{EncodedResponse, Piece};
 use crate::cluster::security::{ActingFor, Caller, LastAllowed, Login, LoginReply, OwnRow};
 use crate::coordinators::shares::sessions::{self, OfConnection};
 use crate::requests::broker::Broker;
-use crate::requests::dispatch::{self, InPlace, LaterResponse, Refusal, Served};
+use crate::requests::dispatch::{self, LaterResponse, Refusal, Served};
 use crate::requests::metrics::Counted;
-use frames::{Frames, InPlaceService};
+use frames::Frames;
 use response::Outbox;
 
 /// The maximum number of waiting Produce requests per connection. Above it, no further requests are
@@ -413,16 +413,6 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads once, and serves in place what it can. Returns `None` if there was no data after all.
-    /// The caller must then also wait for pending responses.
-    fn read(&mut self) -> Result<Option<usize>, Ended> {
-        // In place, only Produce requests are served.
-        self.served_api = ApiKey::Produce.value();
-        let Self { broker, stream, peer, frames, outbox, pending, .. } = self;
-        let mut serving = ServingInPlace { broker, peer, outbox, pending };
-        frames.fill(stream, &mut serving)
-    }
-
     async fn serve_complete_frames(&mut self) -> Result<(), Ended> {
         let peer = Arc::clone(&self.peer);
         let may_serve = || !peer.is_closing() && !peer.is_muted();
@@ -550,43 +540,5 @@ impl Connection {
             Poll::Ready(Ok(Event::Readable))
         })
         .await
-    }
-}
-
-/// The parts of a connection that serve requests in place, while the received bytes are only
-/// borrowed.
-struct ServingInPlace<'a> {
-    broker: &'a Broker,
-    peer: &'a Peer,
-    outbox: &'a mut Outbox,
-    pending: &'a mut VecDeque<LaterResponse>,
-}
-
-impl InPlaceService for ServingInPlace<'_> {
-    type Error = Ended;
-
-    fn serve(&mut self, frame: &[u8], responses: &mut BytesMut) -> Result<bool, Ended> {
-        let is_full = self.pending.len() >= PENDING_MAX;
-        if is_full || self.peer.is_closing() || self.peer.is_muted() {
-            return Ok(false);
-        }
-        let begun = responses.len();
-        match dispatch::serve_in_place(self.broker, self.peer, frame, responses)? {
-            None => return Ok(false),
-            Some(InPlace::Silent) => {}
-            Some(InPlace::Written) if self.pending.is_empty() => {}
-            Some(InPlace::Written) => {
-                let response =
-                    EncodedResponse::from_sealed(Bytes::copy_from_slice(&responses[begun..]));
-                responses.truncate(begun);
-                self.pending.push_back(Box::pin(async { Ok(Some(response)) }));
-            }
-            Some(InPlace::Later(response)) => self.pending.push_back(response),
-        }
-        Ok(true)
-    }
-
-    fn send(&mut self, responses: &[u8], stream: &Stream) -> Result<(), Ended> {
-        Ok(self.outbox.send(stream, responses)?)
     }
 }
