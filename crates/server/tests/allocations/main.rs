@@ -69,28 +69,33 @@ fn the_hot_paths_allocate_no_more_than_the_baseline() {
     ];
     let mut found = String::new();
     for (name, frame) in loads {
-        writeln!(found, "{name}: {:.1}", allocations(address, &frame)).unwrap();
+        writeln!(found, "{name}: {:.1}", allocations(address, &frame, 1)).unwrap();
     }
+    let pipelined = allocations(address, &produce(PAGE_CACHE, &[0], &one), REQUESTS);
+    writeln!(found, "pipelined produce of one record, page cache: {pipelined:.1}").unwrap();
     server.stop();
     server.wait().unwrap();
     compare(&found);
 }
 
-/// The allocations of the whole process per request.
-fn allocations(address: SocketAddr, frame: &[u8]) -> f64 {
+/// The allocations of the whole process per request, if the client sends `in_flight` requests at once.
+fn allocations(address: SocketAddr, frame: &[u8], in_flight: usize) -> f64 {
+    let frames = frame.repeat(in_flight);
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_nodelay(true).unwrap();
     let mut response = vec![0; 2 << 20];
     let mut send = || {
-        stream.write_all(frame).unwrap();
-        stream.read_exact(&mut response[..4]).unwrap();
-        let len = u32::from_be_bytes(response[..4].try_into().unwrap()) as usize;
-        stream.read_exact(&mut response[..len]).unwrap();
+        stream.write_all(&frames).unwrap();
+        for _ in 0..in_flight {
+            stream.read_exact(&mut response[..4]).unwrap();
+            let len = u32::from_be_bytes(response[..4].try_into().unwrap()) as usize;
+            stream.read_exact(&mut response[..len]).unwrap();
+        }
     };
-    (0..WARM_UP).for_each(|_| send());
+    (0..WARM_UP / in_flight).for_each(|_| send());
     let runs = (0..RUNS).map(|_| {
         let region = Region::new(ALLOCATOR);
-        (0..REQUESTS).for_each(|_| send());
+        (0..REQUESTS / in_flight).for_each(|_| send());
         let stats = region.change();
         stats.allocations + stats.reallocations
     });

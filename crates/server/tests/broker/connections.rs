@@ -70,6 +70,42 @@ fn pipelined_and_fragmented_requests_all_get_responses() {
     assert_eq!(response[4..], [0, 0, 0, 7, 0, 0]);
 }
 
+/// The offsets in partition 0 show the order in which the broker serves the two clients.
+#[test]
+fn a_client_does_not_wait_for_all_pipelined_requests_of_another() {
+    let rig = Rig::start(&[("num.io.threads", "1")]);
+    let [mut starter, mut busy, mut other] = [(); 3].map(|()| rig.client());
+    // The metadata of so many partitions takes longer than a turn.
+    starter.create("t", 1000, &[("flush.messages", "1000000")]);
+    other.produce_ok("t", 0, batch(["first"]));
+    let waiting = |index, offset| FetchRequest {
+        max_wait_ms: 50_000,
+        min_bytes: 1,
+        ..fetch_request("t", index, offset)
+    };
+    let produce = produce_request("t", 0, -1, batch(["x"]));
+    // The first record of the busy client releases the other client.
+    other.send(11, &waiting(0, 1)).unwrap();
+    other.send(9, &produce).unwrap();
+    // The busy client is released when all its requests are at the broker.
+    busy.send(11, &waiting(1, 0)).unwrap();
+    for _ in 0..100 {
+        busy.send(9, &produce).unwrap();
+        busy.send(9, &MetadataRequest { topics: None, ..MetadataRequest::default() }).unwrap();
+    }
+    starter.produce_ok("t", 1, batch(["go"]));
+    busy.receive::<FetchRequest>(11).unwrap();
+    for _ in 0..100 {
+        busy.receive::<ProduceRequest>(9).unwrap();
+        busy.receive::<MetadataRequest>(9).unwrap();
+    }
+    other.receive::<FetchRequest>(11).unwrap();
+    let produced = other.receive::<ProduceRequest>(9).unwrap();
+    let offset = produced.responses[0].partition_responses[0].base_offset;
+    // Each of its two requests takes a turn, and the connections that wait for one can swap their places.
+    assert!((2..=4).contains(&offset), "{offset}");
+}
+
 #[test]
 fn connections_per_ip_are_limited() {
     let rig = Rig::start(&[("max.connections.per.ip", "3")]);

@@ -126,6 +126,11 @@ impl Frames {
         Ok(Some(Frame { body, _grant: self.grant.take() }))
     }
 
+    /// Whether [`Self::take`] would return a frame.
+    pub(crate) fn has_complete(&self) -> Result<bool, FrameError> {
+        Ok(self.len_of_first(&self.carried)?.is_some_and(|len| self.carried.len() >= 4 + len))
+    }
+
     /// Whether only the beginning of a frame has arrived.
     pub(crate) fn is_partial(&self) -> bool {
         !self.carried.is_empty()
@@ -173,26 +178,41 @@ impl Frames {
                 return Ok(None);
             };
             let received = &received[..before + read];
-            responses.clear();
-            let served = self.serve_in_place(received, responses, service)?;
-            if !responses.is_empty() {
-                service.send(responses, stream)?;
-            }
-            if responses.capacity() > RESPONSES_LEN_KEPT {
-                *responses = BytesMut::with_capacity(RESPONSES_LEN);
-            }
+            let served = self.serve_in_place(received, responses, stream, service)?;
             self.carry(&received[served..])?;
             Ok(Some(read))
         })
     }
 
-    /// Serves frames from the beginning of `received`. Returns their size in bytes.
+    /// Serves frames in place in the connection's own buffer.
+    pub(super) fn serve_carried<S: InPlaceService>(
+        &mut self,
+        stream: &Stream,
+        service: &mut S,
+    ) -> Result<(), S::Error> {
+        // A large frame must be taken together with its part of the budget.
+        if self.grant.is_some() {
+            return Ok(());
+        }
+        let served = SCRATCH.with_borrow_mut(|scratch| {
+            self.serve_in_place(&self.carried, &mut scratch.responses, stream, service)
+        })?;
+        self.carried.advance(served);
+        if self.carried.is_empty() {
+            self.carried = BytesMut::new();
+        }
+        Ok(())
+    }
+
+    /// Serves frames from the beginning of `received`, and sends their responses. Returns their size in bytes.
     fn serve_in_place<S: InPlaceService>(
         &self,
         received: &[u8],
         responses: &mut BytesMut,
+        stream: &Stream,
         service: &mut S,
     ) -> Result<usize, S::Error> {
+        responses.clear();
         let mut served = 0;
         while let Some(len) = self.len_of_first(&received[served..])? {
             let Some(frame) = received.get(served + 4..served + 4 + len) else { break };
@@ -200,6 +220,12 @@ impl Frames {
                 break;
             }
             served += 4 + len;
+        }
+        if !responses.is_empty() {
+            service.send(responses, stream)?;
+        }
+        if responses.capacity() > RESPONSES_LEN_KEPT {
+            *responses = BytesMut::with_capacity(RESPONSES_LEN);
         }
         Ok(served)
     }

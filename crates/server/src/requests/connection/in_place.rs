@@ -6,8 +6,9 @@ use bytes::{Bytes, BytesMut};
 use kalda_net::Stream;
 use kalda_protocol::ApiKey;
 
-use super::frames::InPlaceService;
+use super::frames::{Frames, InPlaceService};
 use super::response::Outbox;
+use super::turn::Turn;
 use super::{Connection, EncodedResponse, Ended, PENDING_MAX, Peer};
 use crate::requests::broker::Broker;
 use crate::requests::dispatch::{self, InPlace, LaterResponse};
@@ -16,11 +17,21 @@ impl Connection {
     /// Reads once, and serves in place what it can. Returns `None` if there was no data after all.
     /// The caller must then also wait for pending responses.
     pub(super) fn read(&mut self) -> Result<Option<usize>, Ended> {
+        let (frames, stream, mut serving) = self.in_place();
+        frames.fill(stream, &mut serving)
+    }
+
+    /// Serves in place what it can of the requests that the last turn has left.
+    pub(super) fn resume_in_place(&mut self) -> Result<(), Ended> {
+        let (frames, stream, mut serving) = self.in_place();
+        frames.serve_carried(stream, &mut serving)
+    }
+
+    fn in_place(&mut self) -> (&mut Frames, &Stream, ServingInPlace<'_>) {
         // In place, only Produce requests are served.
         self.served_api = ApiKey::Produce.value();
-        let Self { broker, stream, peer, frames, outbox, pending, .. } = self;
-        let mut serving = ServingInPlace { broker, peer, outbox, pending };
-        frames.fill(stream, &mut serving)
+        let Self { broker, stream, peer, frames, outbox, pending, turn, .. } = self;
+        (frames, stream, ServingInPlace { broker, peer, outbox, pending, turn })
     }
 }
 
@@ -31,6 +42,7 @@ struct ServingInPlace<'a> {
     peer: &'a Peer,
     outbox: &'a mut Outbox,
     pending: &'a mut VecDeque<LaterResponse>,
+    turn: &'a mut Turn,
 }
 
 impl InPlaceService for ServingInPlace<'_> {
@@ -39,6 +51,9 @@ impl InPlaceService for ServingInPlace<'_> {
     fn serve(&mut self, frame: &[u8], responses: &mut BytesMut) -> Result<bool, Ended> {
         let is_full = self.pending.len() >= PENDING_MAX;
         if is_full || self.peer.is_closing() || self.peer.is_muted() {
+            return Ok(false);
+        }
+        if !self.turn.admits(&*self.broker.node.clock) {
             return Ok(false);
         }
         let begun = responses.len();

@@ -8,6 +8,7 @@ mod in_place;
 mod large;
 mod page_cache;
 mod response;
+mod turn;
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -17,7 +18,7 @@ use std::net::{Shutdown, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::task::{Poll, Waker, ready};
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use kalda_model::{BrokerEpoch, BrokerId, MonotonicMs};
@@ -37,6 +38,7 @@ use crate::requests::dispatch::{self, LaterResponse, Refusal, Served};
 use crate::requests::metrics::Counted;
 use frames::Frames;
 use response::Outbox;
+use turn::Turn;
 
 /// The maximum number of waiting Produce requests per connection. Above it, no further requests are
 /// read.
@@ -248,6 +250,7 @@ pub(crate) struct Connection {
     pending: VecDeque<LaterResponse>,
     /// The API key of the last request, whose response is in the outbox.
     served_api: i16,
+    turn: Turn,
 }
 
 /// Why a connection ended.
@@ -290,7 +293,16 @@ impl Connection {
             broker.clients.limits.frame_len_max,
         );
         let (outbox, pending) = (Outbox::default(), VecDeque::new());
-        Self { broker, stream, peer, frames, outbox, pending, served_api: -1 }
+        Self {
+            broker,
+            stream,
+            peer,
+            frames,
+            outbox,
+            pending,
+            served_api: -1,
+            turn: Turn::default(),
+        }
     }
 
     /// The client.
@@ -364,7 +376,11 @@ impl Connection {
             }
             self.peer.served.store(!self.pending.is_empty(), Ordering::Relaxed);
             self.peer.mid_frame.store(self.frames.is_partial(), Ordering::Relaxed);
-            match self.next_event().await? {
+            let event = self.next_event().await?;
+            if self.turn.is_half_over(&*self.broker.node.clock) {
+                self.turn.pass().await;
+            }
+            match event {
                 Event::Responded(response) => {
                     self.pending.pop_front();
                     self.served_api = ApiKey::Produce.value();
@@ -416,9 +432,15 @@ impl Connection {
     async fn serve_complete_frames(&mut self) -> Result<(), Ended> {
         let peer = Arc::clone(&self.peer);
         let may_serve = || !peer.is_closing() && !peer.is_muted();
-        while self.pending.len() < PENDING_MAX && may_serve() {
-            let Some(frame) = self.frames.take()? else { break };
+        while self.pending.len() < PENDING_MAX && may_serve() && self.frames.has_complete()? {
             self.peer.served.store(true, Ordering::Relaxed);
+            if !self.turn.admits(&*self.broker.node.clock) {
+                self.write_responses().await?;
+                self.turn.pass().await;
+                self.resume_in_place()?;
+                continue;
+            }
+            let frame = self.frames.take()?.expect("the frame is complete");
             self.served_api = dispatch::api_of(&frame);
             // Rare cases are boxed, so that other connections need no memory for them.
             if self.served_api != ApiKey::Produce.value() && !self.pending.is_empty() {
@@ -533,11 +555,11 @@ impl Connection {
             if self.peer.is_closing() {
                 return Poll::Ready(Ok(Event::Close));
             }
-            if !may_read {
-                return Poll::Pending;
+            if may_read && self.stream.poll_read_ready(context)?.is_ready() {
+                return Poll::Ready(Ok(Event::Readable));
             }
-            ready!(self.stream.poll_read_ready(context))?;
-            Poll::Ready(Ok(Event::Readable))
+            self.turn.end();
+            Poll::Pending
         })
         .await
     }
