@@ -1,6 +1,6 @@
 //! The clients that send metrics, and the rules for their requests (`ClientMetricsManager`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_metadata::client_metrics::{
@@ -26,6 +26,8 @@ pub(crate) type Client = [String; CLIENT_PROPERTIES.len()];
 #[derive(Debug, Default)]
 pub(super) struct Instances {
     by_id: BTreeMap<Uuid, Instance>,
+    /// The same clients by their `silent_since_ms`.
+    by_silence: BTreeSet<(MonotonicMs, Uuid)>,
     subscriptions: Vec<Subscription>,
     /// Grows when the subscriptions change.
     version: u64,
@@ -147,19 +149,24 @@ impl Instances {
 
     /// The metrics of all clients that are not silent for too long.
     pub(super) fn current(&mut self, now_ms: MonotonicMs) -> Vec<Arc<Mutex<Received>>> {
-        self.by_id.retain(|_, instance| {
+        let forgotten = self.by_id.extract_if(.., |_, instance| {
             let silent_ms = now_ms - instance.silent_since_ms;
-            silent_ms <= SILENT_MS_MIN.max(3 * i64::from(instance.wanted.interval_ms))
+            silent_ms > SILENT_MS_MIN.max(3 * i64::from(instance.wanted.interval_ms))
         });
+        for (id, instance) in forgotten {
+            self.by_silence.remove(&(instance.silent_since_ms, id));
+        }
         self.by_id.values().map(|instance| Arc::clone(&instance.received)).collect()
     }
 
     /// The client with this id, with the current subscriptions.
     fn instance(&mut self, id: Uuid, client: Client, now_ms: MonotonicMs) -> &mut Instance {
-        if !self.by_id.contains_key(&id) && self.by_id.len() >= INSTANCES_MAX {
-            let silent = self.by_id.iter().min_by_key(|(_, instance)| instance.silent_since_ms);
-            let silent = silent.map(|(id, _)| *id);
-            silent.and_then(|silent| self.by_id.remove(&silent));
+        assert_eq!(self.by_id.len(), self.by_silence.len());
+        if !self.by_id.contains_key(&id)
+            && self.by_id.len() >= INSTANCES_MAX
+            && let Some((_, silent)) = self.by_silence.pop_first()
+        {
+            self.by_id.remove(&silent);
         }
         let (subscriptions, version) = (&self.subscriptions, self.version);
         let instance = self.by_id.entry(id).or_insert_with(|| {
@@ -183,6 +190,8 @@ impl Instances {
             instance.wanted = wanted(subscriptions, &instance.client);
             (instance.get_ms, instance.push_ms) = (None, None);
         }
+        self.by_silence.remove(&(instance.silent_since_ms, id));
+        self.by_silence.insert((now_ms, id));
         instance.silent_since_ms = now_ms;
         instance
     }

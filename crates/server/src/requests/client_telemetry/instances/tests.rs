@@ -86,4 +86,19 @@ fn silent_clients_are_forgotten() {
     assert!(instances.on_get(ID, client(), AT(0)).is_ok());
     assert_eq!(instances.current(AT(SILENT_MS_MIN)).len(), 1);
     assert_eq!(instances.current(AT(SILENT_MS_MIN + 1)).len(), 0);
+    assert!(instances.by_silence.is_empty());
+}
+
+#[test]
+fn a_new_client_displaces_the_one_that_has_been_silent_for_longest() {
+    let mut instances = Instances::default();
+    let mut ask = |id: usize, now_ms: usize| {
+        instances.on_get(Uuid(id as u128), client(), AT(now_ms as i64)).is_ok()
+    };
+    assert!((0..INSTANCES_MAX).all(|id| ask(id, id)));
+    // Only a client that the broker remembers is refused for asking again so soon.
+    assert!(!ask(0, INSTANCES_MAX));
+    assert!(ask(INSTANCES_MAX, INSTANCES_MAX));
+    assert_eq!([0, 2, 1].map(|id| ask(id, INSTANCES_MAX)), [false, false, true]);
+    assert_eq!(instances.by_id.len(), INSTANCES_MAX);
 }
