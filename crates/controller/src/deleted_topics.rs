@@ -58,7 +58,7 @@ impl Controller<'_> {
                 }
             }
         }
-        let mut excess = (size(self.image.deletion_notes()) + added).saturating_sub(BYTES_MAX);
+        let mut excess = (self.image.deletion_bytes() + added).saturating_sub(BYTES_MAX);
         // Without such a note, a broker sets the logs aside instead of removing them.
         for (id, purged) in self.image.purged_topics() {
             if excess == 0 {
@@ -68,14 +68,13 @@ impl Controller<'_> {
             excess = excess.saturating_sub(name.len() + text(&purged).len());
             changes.insert(name, None);
         }
-        let mut oldest = Vec::from_iter(self.image.kept_topics().take_while(|_| excess > 0));
-        oldest.sort_by_key(|(_, head)| head.deleted_ms);
-        for (id, _) in oldest {
-            if excess > 0 {
-                excess = excess
-                    .saturating_sub(self.image.deletion_notes_of(id).map(|(_, len)| len).sum());
-                changes.extend(self.without_notes(id));
+        for id in self.image.kept_by_age() {
+            if excess == 0 {
+                break;
             }
+            excess =
+                excess.saturating_sub(self.image.deletion_notes_of(id).map(|(_, len)| len).sum());
+            changes.extend(self.without_notes(id));
         }
         self.note_records(changes)
     }
@@ -111,23 +110,22 @@ impl Controller<'_> {
     #[must_use]
     pub fn next_deletion_end(&self) -> Option<WallMs> {
         let purged = self.image.purged_topics().map(|(_, purged)| self.end_of(&purged));
-        self.image.deletions().map(|(_, head)| WallMs(head.until_ms)).chain(purged).min()
+        purged.chain(self.image.deletion_ends().next().map(|(until_ms, _)| until_ms)).min()
     }
 
     /// Removes the notes whose time is over.
     #[must_use]
     pub fn forget_deletions(&self, now_ms: WallMs) -> Decision<()> {
-        let over = self.image.deletions().filter(|(_, head)| head.until_ms <= now_ms.0);
+        let over = self.image.deletion_ends().take_while(|(until_ms, _)| *until_ms <= now_ms);
         let seen = self.image.purged_topics().filter(|(_, purged)| self.end_of(purged) <= now_ms);
-        let changes = over.flat_map(|(id, _)| self.purge(id));
+        let changes = over.flat_map(|(_, id)| self.purge(id));
         let changes = changes.chain(seen.map(|(id, _)| (deleted::purged_name(id), None)));
         Decision { records: self.note_records(changes.collect()), response: () }
     }
 
     /// Brokers cannot search a closed log, so an erasure purges the deleted topics with this name.
     pub(crate) fn purge_earlier(&self, name: &str) -> Vec<MetadataRecord> {
-        let earlier = self.image.kept_topics().filter(|(_, head)| head.name == name);
-        self.note_records(earlier.flat_map(|(id, _)| self.purge(id)).collect())
+        self.note_records(self.image.kept_named(name).flat_map(|id| self.purge(id)).collect())
     }
 
     /// Removes the notes of one topic.

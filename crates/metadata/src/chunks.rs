@@ -1,7 +1,7 @@
 //! An ordered map whose copies share all unchanged parts.
 //!
 //! Each decision copies the image of the cluster, but changes only a few of perhaps ten thousand
-//! topics. Only the chunks with these topics are copied. Used by `topics`.
+//! topics. Only the chunks with these topics are copied. Used by `topics` and `deleted`.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -90,9 +90,20 @@ impl<K: Ord + Clone, V: Clone> ChunkedMap<K, V> {
     where
         K: Borrow<Q>,
     {
+        self.iter_from(key).map(|(_, value)| value)
+    }
+
+    /// The entries from `key` on, in the order of their keys.
+    pub(crate) fn iter_from<Q: Ord + ?Sized>(
+        &self,
+        key: &Q,
+    ) -> impl Iterator<Item = &(K, V)> + use<'_, K, V, Q>
+    where
+        K: Borrow<Q>,
+    {
         let chunks = &self.chunks[self.chunk_of(key)..];
         let before = chunks.first().map_or(0, |it| find(it, key).unwrap_or_else(|at| at));
-        chunks.iter().flat_map(|chunk| chunk.iter()).skip(before).map(|(_, value)| value)
+        chunks.iter().flat_map(|chunk| chunk.iter()).skip(before)
     }
 
     /// The index of the chunk that contains `key`, or would contain it.
@@ -110,7 +121,7 @@ fn find<K: Borrow<Q>, V, Q: Ord + ?Sized>(chunk: &[(K, V)], key: &Q) -> Result<u
 }
 
 impl<K, V> ChunkedMap<K, V> {
-    fn iter(&self) -> impl Iterator<Item = &(K, V)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &(K, V)> {
         self.chunks.iter().flat_map(|chunk| chunk.iter())
     }
 }

@@ -10,9 +10,9 @@ use crate::brokers::BrokerRegistration;
 use crate::configs::{ConfigResource, ResourceType};
 use crate::controllers::ControllerRegistration;
 use crate::image::Image;
-use crate::shrink;
 use crate::topics::{PartitionRegistration, TopicImage};
 use crate::views::{VIEW_FILTER, VIEW_SOURCE, View};
+use crate::{deleted, shrink};
 
 /// How many earlier partitions of its topic a partition is compared with.
 const NEIGHBOURS_MAX: usize = 24;
@@ -54,6 +54,8 @@ pub struct Delta {
     pub topics: BTreeMap<TopicId, TopicChange>,
     /// The resources with changed settings.
     pub configs: BTreeSet<ConfigResource>,
+    /// The topics whose notes of a deletion may have begun, changed or ended.
+    pub deletions: BTreeSet<TopicId>,
     /// Whether any broker registration changed.
     pub brokers_changed: bool,
     /// Whether any controller registration changed.
@@ -74,6 +76,7 @@ impl Delta {
             image,
             topics: BTreeMap::new(),
             configs: BTreeSet::new(),
+            deletions: BTreeSet::new(),
             brokers_changed: false,
             controllers_changed: false,
         }
@@ -93,6 +96,7 @@ impl Delta {
         let changes = Changes {
             topics: self.topics,
             configs: self.configs,
+            deletions: self.deletions,
             brokers_changed: self.brokers_changed,
             controllers_changed: self.controllers_changed,
         };
@@ -209,7 +213,12 @@ impl Delta {
         let unknown = || ReplayError::UnknownResource(record.resource_type, record.name.clone());
         let kind = ResourceType::from_wire(record.resource_type).ok_or_else(unknown)?;
         let resource = ConfigResource { kind, name: record.resource_name.as_str().into() };
-        Arc::make_mut(&mut self.image.configs).replay(&resource, record);
+        if deleted::is_note(record) {
+            Arc::make_mut(&mut self.image.deleted).replay(record);
+            self.deletions.extend(deleted::topic_of_head(record));
+        } else {
+            Arc::make_mut(&mut self.image.configs).replay(&resource, record);
+        }
         if kind == ResourceType::Topic
             && [VIEW_SOURCE, VIEW_FILTER, shrink::OFFSETS].contains(&record.name.as_str())
             && let Some(id) = self.image.topics.by_name(&resource.name).map(|topic| topic.id)
@@ -306,6 +315,8 @@ pub struct Changes {
     pub topics: BTreeMap<TopicId, TopicChange>,
     /// The resources with changed settings.
     pub configs: BTreeSet<ConfigResource>,
+    /// The topics whose notes of a deletion may have begun, changed or ended.
+    pub deletions: BTreeSet<TopicId>,
     /// Whether any broker registration changed.
     pub brokers_changed: bool,
     /// Whether any controller registration changed.
@@ -333,6 +344,10 @@ impl Changes {
         }
         let resources = before.configs.iter().chain(after.configs.iter());
         changes.configs = resources.map(|(resource, _)| resource.clone()).collect();
+        if before.deleted != after.deleted {
+            changes.configs.insert(ConfigResource::deleted_topics());
+            changes.deletions = before.deleted.ids().chain(after.deleted.ids()).collect();
+        }
         changes
     }
 
@@ -349,6 +364,7 @@ impl Changes {
             }
         }
         self.configs.extend(later.configs);
+        self.deletions.extend(later.deletions);
         self.brokers_changed |= later.brokers_changed;
         self.controllers_changed |= later.controllers_changed;
     }

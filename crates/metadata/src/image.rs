@@ -13,6 +13,7 @@ use kalda_protocol::stored::metadata::{
 use crate::brokers::BrokerRegistration;
 use crate::configs::{ConfigsImage, ResourceType};
 use crate::controllers::ControllerRegistration;
+use crate::deleted::DeletionNotes;
 use crate::opaque::{OpaqueRecords, acl_key, scram_key, token_key};
 use crate::topics::{TopicImage, TopicsImage};
 
@@ -31,8 +32,9 @@ pub struct Image {
     pub controllers: Arc<BTreeMap<BrokerId, Arc<ControllerRegistration>>>,
     /// The topics.
     pub topics: Arc<TopicsImage>,
-    /// The dynamic settings.
+    /// The dynamic settings, without the notes about deleted topics.
     pub configs: Arc<ConfigsImage>,
+    pub(crate) deleted: Arc<DeletionNotes>,
     /// The first producer id that was not allocated yet.
     pub next_producer_id: i64,
     pub(crate) opaque: Arc<OpaqueRecords>,
@@ -48,6 +50,7 @@ impl Default for Image {
             controllers: Arc::default(),
             topics: Arc::default(),
             configs: Arc::default(),
+            deleted: Arc::default(),
             next_producer_id: 0,
             opaque: Arc::default(),
         }
@@ -92,6 +95,7 @@ impl Image {
                 }));
             }
         }
+        records.extend(self.deleted.to_records().map(MetadataRecord::Config));
         if self.next_producer_id > 0 {
             records.push(MetadataRecord::ProducerIds(ProducerIdsRecord {
                 broker_id: -1,

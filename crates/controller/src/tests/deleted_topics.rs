@@ -36,6 +36,6 @@ fn a_final_deletion_is_remembered_until_its_brokers_are_back() {
         cluster.start(2, Shutdown::Clean);
         assert!(cluster.controller().next_deletion_end().is_some_and(|end| end < YEAR_MS));
         cluster.decide(|controller, _, _| controller.forget_deletions(YEAR_MS));
-        assert!(cluster.image.deletion_notes().is_empty());
+        assert_eq!(cluster.image.deletion_bytes(), 0);
     }
 }

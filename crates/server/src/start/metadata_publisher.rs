@@ -183,8 +183,8 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
     let has_notes = changes.configs.contains(&ConfigResource::deleted_topics());
     let mut gone =
         Vec::from_iter(deleted.iter().map(|(_, id)| *id).filter(|id| image.is_gone(*id)));
-    for (id, _) in
-        before.kept_topics().take_while(|_| has_notes).filter(|(id, _)| image.is_gone(*id))
+    for id in
+        changes.deletions.iter().copied().filter(|id| before.is_kept(*id) && image.is_gone(*id))
     {
         broker.replicas.tier.iter().for_each(|tier| tier.on_topic_purged(&before, id));
         gone.push(id);
@@ -232,8 +232,11 @@ fn apply_to_logs(broker: &Arc<Broker>, image: &Image, changes: &Changes, kept: &
         partition.is_some_and(|it| it.replicas.contains(&broker.node.id))
     };
     broker.node.directories.iter().for_each(|it| it.journal.retain_unopened(is_replica));
-    if changes.configs.contains(&ConfigResource::deleted_topics()) {
+    // A new deletion dooms no log.
+    if changes.deletions.iter().any(|id| !image.is_kept(*id)) {
         broker.replicas.kept.on_notes(image, broker.node.id);
+    }
+    if changes.configs.contains(&ConfigResource::deleted_topics()) {
         broker.replicas.housekeeper.wake();
     }
     apply_settings(broker, image, changes);
