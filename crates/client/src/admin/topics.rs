@@ -236,13 +236,30 @@ impl Admin {
     pub async fn list_topics(&self) -> Result<Vec<TopicListing>> {
         self.with_retries("listTopics", async || {
             let response = self.cluster.refresh(None, AutoCreate::Forbidden).await?;
-            let listing = |topic: MetadataResponseTopic| {
-                let (id, is_internal) = (topic.topic_id, topic.is_internal);
-                topic.name.map(|name| TopicListing { name, id, is_internal })
-            };
             Ok(response.topics.into_iter().filter_map(listing).collect())
         })
         .await
+    }
+
+    /// The topics with these names, or all topics if a name is missing, so that the caller can suggest a similar one.
+    ///
+    /// # Errors
+    /// No broker responds in time.
+    pub async fn list_named_or_all_topics(&self, names: &[String]) -> Result<Vec<TopicListing>> {
+        let named = self.with_retries("listTopics", async || {
+            let connection = self.cluster.any().await?;
+            // Before version 4, the request would create a missing topic.
+            if connection.version::<MetadataRequest>(i16::MAX)? < 4 {
+                return Ok(Vec::new());
+            }
+            let names = Some(names.to_vec());
+            let response =
+                self.cluster.refresh_at(connection, names, AutoCreate::Forbidden).await?;
+            let existing = response.topics.into_iter().filter(|topic| topic.error_code == 0);
+            Ok(Vec::from_iter(existing.filter_map(listing)))
+        });
+        let named = named.await?;
+        if named.len() == names.len() { Ok(named) } else { self.list_topics().await }
     }
 
     /// The number of partitions of each topic. Topics that do not exist are left out.
@@ -416,6 +433,10 @@ fn add_topic_name(error: Error, name: &str) -> Error {
         }
         other => other,
     }
+}
+
+fn listing(topic: MetadataResponseTopic) -> Option<TopicListing> {
+    Some(TopicListing { name: topic.name?, id: topic.topic_id, is_internal: topic.is_internal })
 }
 
 fn from_page(topic: DescribeTopicPartitionsResponseTopic) -> TopicDescription {

@@ -42,7 +42,7 @@ pub(super) fn command() -> Command {
 /// The topic of `orders` or `orders:0,1`, with only the named partitions.
 pub(super) async fn chosen(admin: &Admin, word: &str) -> Outcome<TopicDescription> {
     let TopicArg { name, partitions } = TopicArg::parse(word).map_err(Failure::usage)?;
-    let all = admin.list_topics().await?;
+    let all = admin.list_named_or_all_topics(std::slice::from_ref(&name)).await?;
     if all.iter().all(|it| it.name != name) {
         return Err(unknown("topic", &name, all.iter().map(|it| &*it.name)));
     }

@@ -109,7 +109,7 @@ pub(super) fn command() -> Command {
 /// The topics of the request. All must exist before anything changes.
 async fn existing(request: &Request, admin: &Admin) -> Outcome<Vec<TopicListing>> {
     refuse_repeated(request)?;
-    let all = admin.list_topics().await?;
+    let all = admin.list_named_or_all_topics(&request.words).await?;
     let find = |name: &String| {
         let found = all.iter().find(|it| it.name == *name).cloned();
         found.ok_or_else(|| unknown("topic", name, all.iter().map(|it| &*it.name)))
