@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kalda_client::admin::GroupListing;
-use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
-use kalda_extensions::state::deleted::{Head, KeptLog, Partition, QUERY, Report};
+use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec, TopicPartition};
+use kalda_extensions::state::deleted::{Head, KeptLog, Partition, QUERY, Report, Selection, text};
 use kalda_inspect::wait::Wait;
 use kalda_model::TopicId;
 use kalda_protocol::messages::delete_topics::{
@@ -20,7 +20,7 @@ use crate::leaders::any_broker;
 use crate::query;
 use crate::retries::Retries;
 
-/// How long a broker has for its report.
+/// How long a broker has for a page of its report.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A deleted topic that the cluster keeps.
@@ -145,7 +145,9 @@ impl Deleted {
         let id = self.id.to_string();
         // A leader serves its logs when its report lacks the topic. The offsets decide, whatever the reports say.
         let has_it = |report: &Report| report.topics.contains_key(&id);
-        let _failed = reports_when(admin, 6 * PATIENCE, |all| !all.values().any(has_it)).await;
+        let own = Selection::Id(id.clone());
+        let _failed =
+            reports_when(admin, &own, 6 * PATIENCE, |all| !all.values().any(has_it)).await;
         let (mut ends, mut wait) = (BTreeMap::from_iter(ends), Wait::for_records([name]));
         loop {
             let asked = ends.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
@@ -226,8 +228,10 @@ impl Deleted {
         let id = self.id.to_string();
         let has_it =
             |report: &Report| report.topics.contains_key(&id) || report.logs.contains_key(&id);
+        let own = Selection::Id(id.clone());
         let reports =
-            reports_when(admin, Duration::from_secs(60), |all| !all.values().any(has_it)).await?;
+            reports_when(admin, &own, Duration::from_secs(60), |all| !all.values().any(has_it))
+                .await?;
         let is_left = |broker: &i32| reports.get(broker).is_none_or(has_it);
         Ok(self.brokers.iter().copied().filter(is_left).collect())
     }
@@ -238,8 +242,21 @@ impl Deleted {
 /// # Errors
 /// The cluster fails.
 pub async fn list(admin: &Admin) -> Result<Vec<Deleted>> {
+    select(admin, &Selection::Page(TopicId::ZERO.to_string())).await
+}
+
+/// The topics of [`list`] that had one of these names.
+///
+/// # Errors
+/// The cluster fails.
+pub async fn named(admin: &Admin, names: &[&str]) -> Result<Vec<Deleted>> {
+    let selection = Selection::Names(names.iter().map(ToString::to_string).collect());
+    select(admin, &selection).await
+}
+
+async fn select(admin: &Admin, selection: &Selection) -> Result<Vec<Deleted>> {
     // A broker that has not seen a deletion yet would seem to lack the logs.
-    let reports = reports_when(admin, PATIENCE, agree).await?;
+    let reports = reports_when(admin, selection, PATIENCE, agree).await?;
     let topics = BTreeMap::from_iter(reports.values().flat_map(|report| &report.topics));
     let deleted = topics.into_iter().filter_map(|(id, (head, partitions))| {
         let remains = (0..).zip(partitions).map(|(index, partition)| {
@@ -298,12 +315,13 @@ fn agree(reports: &BTreeMap<i32, Report>) -> bool {
 /// The reports when they `are_final`, or after `wait_max`.
 async fn reports_when(
     admin: &Admin,
+    selection: &Selection,
     wait_max: Duration,
     are_final: impl Fn(&BTreeMap<i32, Report>) -> bool,
 ) -> Result<BTreeMap<i32, Report>> {
     let mut wait = Wait::start();
     loop {
-        let reports = reports(admin).await?;
+        let reports = reports(admin, selection).await?;
         if are_final(&reports) || wait.waited() >= wait_max {
             return Ok(reports);
         }
@@ -312,12 +330,12 @@ async fn reports_when(
 }
 
 /// The reports of the brokers that respond.
-async fn reports(admin: &Admin) -> Result<BTreeMap<i32, Report>> {
+async fn reports(admin: &Admin, selection: &Selection) -> Result<BTreeMap<i32, Report>> {
     let mut asked = JoinSet::new();
     for node in admin.nodes().await? {
         let admin = admin.with_timeout(PATIENCE);
-        asked
-            .spawn(async move { (node.id.0, query::call::<Report>(&admin, node.id, QUERY).await) });
+        let selection = selection.clone();
+        asked.spawn(async move { (node.id.0, report(&admin, node.id, selection).await) });
     }
     let (responded, silent): (Vec<_>, Vec<_>) =
         asked.join_all().await.into_iter().partition(|(_, report)| report.is_ok());
@@ -325,6 +343,27 @@ async fn reports(admin: &Admin) -> Result<BTreeMap<i32, Report>> {
         return Err(error);
     }
     Ok(responded.into_iter().filter_map(|(id, report)| Some((id, report.ok()??))).collect())
+}
+
+/// All pages of a broker's report. `None` if the broker does not know the call.
+async fn report(
+    admin: &Admin,
+    broker: BrokerId,
+    mut selection: Selection,
+) -> Result<Option<Report>> {
+    let mut all = Report::default();
+    loop {
+        let page = query::call_part::<Report>(admin, broker, QUERY, &text(&selection)).await?;
+        let Some(mut page) = page else { return Ok(None) };
+        // A broker may report more topics than it was asked about.
+        if let Selection::Names(names) = &selection {
+            page.topics.retain(|_, (head, _)| names.contains(&head.name));
+        }
+        all.topics.extend(page.topics);
+        all.logs.extend(page.logs);
+        let Some(next) = page.next else { return Ok(Some(all)) };
+        selection = Selection::Page(next);
+    }
 }
 
 async fn send(admin: &Admin, step: DeletedTopicStep) -> Result<()> {

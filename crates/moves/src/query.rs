@@ -121,7 +121,17 @@ pub(crate) async fn call<T: DeserializeOwned>(
     broker: BrokerId,
     text: &str,
 ) -> Result<Option<T>> {
-    let result = match admin.query_kalda(broker, text).await {
+    call_part(admin, broker, text, "").await
+}
+
+/// Like [`call`], for the part of the result that `selection` names. The broker may return more.
+pub(crate) async fn call_part<T: DeserializeOwned>(
+    admin: &Admin,
+    broker: BrokerId,
+    text: &str,
+    selection: &str,
+) -> Result<Option<T>> {
+    let result = match admin.query_kalda_part(broker, text, selection).await {
         Err(kalda_client::Error::UnsupportedApi { .. }) => return Ok(None),
         result => result.map_err(Error::about(format!("broker {broker}")))?,
     };

@@ -46,7 +46,7 @@ Their names begin with `kalda_` in `crates/protocol/src/messages/`.
 | AlterUserScramCredentials | 10000: SCRAM credentials from a backup | |
 | BrokerHeartbeat | 10000, 10001: log directories that are short of space; 10002: loads for the balancer | |
 | CreatePartitions | 10000: a step of a shrink | |
-| DescribeCluster | 10000: a [call](../crates/extensions/src/calls/mod.rs) to one of Kalda's own features | 10000: its result |
+| DescribeCluster | 10000: a [call](../crates/extensions/src/calls/mod.rs) to one of Kalda's own features; 10001: the part of its result that the client needs | 10000: its result |
 | DescribeLogDirs | 10000: asks which diskless objects are in use | 10000: these objects. For each partition, 10000 to 10002: tiered size, lag and error; 10010, 10011: diskless size and error |
 | DescribeShareGroupOffsets | 10000: asks for the finished, waiting and failed records | For each partition, 10000: the start offset of a group that has acknowledged nothing; 10001: those records |
 | ElectLeaders | 10000: leader epochs that a mirror raises | |

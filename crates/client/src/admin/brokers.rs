@@ -72,9 +72,23 @@ impl Admin {
     /// # Errors
     /// The node returns an error, or does not respond in time.
     pub async fn query_kalda(&self, node: BrokerId, query: &str) -> Result<String> {
+        self.query_kalda_part(node, query, "").await
+    }
+
+    /// Like [`Self::query_kalda`], for the part of the result that `selection` names. The node may return more.
+    ///
+    /// # Errors
+    /// The node returns an error, or does not respond in time.
+    pub async fn query_kalda_part(
+        &self,
+        node: BrokerId,
+        query: &str,
+        selection: &str,
+    ) -> Result<String> {
         let request = DescribeClusterRequest {
             endpoint_type: self.endpoint_type(),
             kalda_query: query.to_owned(),
+            kalda_selection: selection.to_owned(),
             ..DescribeClusterRequest::default()
         };
         self.with_retries("queryKalda", async || {

@@ -65,6 +65,20 @@ pub struct KeptLog {
     pub file_bytes: u64,
 }
 
+/// The topics that a [`Report`] must have. It may have others too.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub enum Selection {
+    /// All topics at once.
+    #[default]
+    All,
+    /// The topics from this id on, as many as fit into a page.
+    Page(String),
+    /// The topic with this id.
+    Id(String),
+    /// The topics that had one of these names.
+    Names(BTreeSet<String>),
+}
+
 /// What a broker knows, by topic id.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
@@ -72,6 +86,8 @@ pub struct Report {
     pub topics: BTreeMap<String, (Head, Vec<Partition>)>,
     /// The logs on its disks, also those that it is about to remove.
     pub logs: BTreeMap<String, BTreeMap<i32, KeptLog>>,
+    /// The id at which the next page begins, if there is one.
+    pub next: Option<String>,
 }
 
 /// The text of a note or of a file.

@@ -4,7 +4,7 @@
 //! - v1: request adds `endpoint_type`; response adds `endpoint_type` (KIP-919).
 //! - v2: request adds `include_fenced_brokers`; response adds `is_fenced` (KIP-1073).
 //!
-//! Kalda adds a tagged field to both, for its console and its tools. Other nodes and clients skip it.
+//! Kalda adds tagged fields to both, for its console and its tools. Other nodes and clients skip them.
 
 use crate::Message;
 
@@ -23,6 +23,11 @@ pub struct DescribeClusterRequest {
     #[ignorable]
     #[long]
     pub kalda_query: String,
+    /// Which part of the result the client needs. A node may return more.
+    #[tag(10001)]
+    #[ignorable]
+    #[long]
+    pub kalda_selection: String,
 }
 
 /// The cluster and its nodes.

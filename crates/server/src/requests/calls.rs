@@ -6,17 +6,21 @@ use kalda_extensions::calls::losses::{Query, Reply};
 use kalda_extensions::calls::node::{NodeQuery, SlowDisk};
 use kalda_partitions::Claim;
 use kalda_protocol::ErrorCode;
+use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 
 use super::dispatch::RequestContext;
 use super::metrics::{clients, topic_bytes};
-use super::{backup, changes, copies, events, jobs, keys, queues, registry, usage};
+use super::{backup, changes, copies, deleted, events, jobs, keys, queues, registry, usage};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::replicas::{losses, tier};
 
-/// The result of the call with this text; empty for one of a later release.
-pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, ErrorCode> {
-    let Some(call) = Call::parse(text) else { return Ok(String::new()) };
+/// The result of the call in this request; empty for one of a later release.
+pub(crate) async fn serve(
+    cx: &RequestContext,
+    request: &DescribeClusterRequest,
+) -> Result<String, ErrorCode> {
+    let Some(call) = Call::parse(&request.kalda_query) else { return Ok(String::new()) };
     let broker = &cx.broker;
     broker.clients.metrics.on_call(call.name());
     match call {
@@ -34,7 +38,7 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Events(query) => Ok(Box::pin(events::serve(cx, query)).await),
         Call::Life => Ok(serde_json::json!(broker.cluster.history.life(&broker.node)).to_string()),
         Call::Changes => Ok(serde_json::json!(changes::history(&broker.node)).to_string()),
-        Call::Deleted => Ok(Box::pin(deleted(cx)).await),
+        Call::Deleted => Ok(Box::pin(deleted::serve(cx, &request.kalda_selection)).await),
         Call::Builds => Ok(serde_json::json!(builds(&broker.node)).to_string()),
         Call::Controllers => Ok(controllers(&broker.node)),
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),
@@ -53,27 +57,6 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Node(NodeQuery::SlowDisks) => Ok(slow_disks(&broker.cluster)),
         Call::Node(query) => Ok(broker.watch.select(query).await),
     }
-}
-
-/// The logs of purged topics show only their topic's id.
-async fn deleted(cx: &RequestContext) -> String {
-    let (node, replicas) = (&cx.broker.node, std::sync::Arc::clone(&cx.broker.replicas));
-    // The deletion of a large topic can be confirmed before this broker has closed all its logs.
-    node.published(node.received_end()).await;
-    let mut report =
-        node.on_disk("kalda-deleted", move || replicas.kept.report(&replicas.node.image())).await;
-    let control = &cx.broker.cluster.access_control;
-    for (id, _) in
-        report.topics.extract_if(.., |_, (head, _)| !control.shows_topic(&cx.caller, &head.name))
-    {
-        report.logs.remove(&id);
-    }
-    report
-        .logs
-        .iter_mut()
-        .filter(|(id, _)| !report.topics.contains_key(*id))
-        .for_each(|(_, logs)| logs.clear());
-    serde_json::json!(report).to_string()
 }
 
 fn slow_disks(cluster: &Cluster) -> String {

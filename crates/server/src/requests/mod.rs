@@ -11,6 +11,7 @@ pub(crate) mod connection;
 pub(crate) mod console;
 pub(crate) mod controlled;
 mod copies;
+mod deleted;
 pub(crate) mod dispatch;
 mod events;
 pub(crate) mod gate;

@@ -23,7 +23,7 @@ impl Handle for DescribeClusterRequest {
         let is_at_controllers = cx.broker.is_controller_listener(&cx.peer);
         let ours = if is_at_controllers { CONTROLLERS } else { BROKERS };
         if !self.kalda_query.is_empty() {
-            return match calls::serve(cx, &self.kalda_query).await {
+            return match calls::serve(cx, &self).await {
                 Ok(kalda_result) => DescribeClusterResponse { kalda_result, ..Default::default() },
                 Err(error) => DescribeClusterResponse {
                     error_code: error.code(),

@@ -70,8 +70,8 @@ pub(super) fn list(request: &Request) -> Outcome {
 /// The deleted topics that the request names. There is at least one.
 async fn named(request: &Request, admin: &Admin) -> Outcome<Vec<Deleted>> {
     let (name, id) = (request.name(), request.parsed.value("id")?);
-    let mut all = deleted::list(admin).await?;
-    all.retain(|topic| topic.head.name == name && id.is_none_or(|id| id == topic.id.to_string()));
+    let mut all = deleted::named(admin, &[name]).await?;
+    all.retain(|topic| id.is_none_or(|id| id == topic.id.to_string()));
     match all.is_empty() {
         true => Err(Failure::Message(format!(
             "The cluster keeps no such deleted topic {name}. `kalda topic list --deleted` shows those that it keeps."

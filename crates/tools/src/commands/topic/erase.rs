@@ -173,13 +173,12 @@ async fn deleted_topics(admin: &Admin, parsed: &Parsed) -> Outcome<Vec<Deleted>>
     if parsed.has("resume") || parsed.has("withdraw") {
         return Ok(Vec::new());
     }
-    let (operand, mut all) =
-        (parsed.value("topic")?.unwrap_or_default(), deleted::list(admin).await?);
-    all.retain(|Deleted { head, .. }| {
-        operand
-            .split(',')
-            .any(|name| head.name == name || parsed.has("prefixed") && head.name.starts_with(name))
-    });
+    let names = Vec::from_iter(parsed.value("topic")?.unwrap_or_default().split(','));
+    if !parsed.has("prefixed") {
+        return Ok(deleted::named(admin, &names).await?);
+    }
+    let mut all = deleted::list(admin).await?;
+    all.retain(|topic| names.iter().any(|prefix| topic.head.name.starts_with(prefix)));
     Ok(all)
 }
 
