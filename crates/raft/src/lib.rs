@@ -12,7 +12,7 @@ mod snapshot;
 
 pub use bootstrap::{read_bootstrap, write_bootstrap};
 pub use log::{
-    CarryOutError, Committed, MetadataLog, OpenError, Opening, Outcome, SnapshotJob,
+    CarryOutError, Committed, MetadataLog, OpenError, Opening, Outcome, Retention, SnapshotJob,
     decision_batches, decode_batches, fetched_records, format,
 };
 pub use quorum_state::{QuorumState, QuorumStateError};

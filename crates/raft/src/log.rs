@@ -5,6 +5,7 @@
 
 pub(crate) mod batches;
 mod carry_out;
+mod retention;
 mod snapshots;
 
 use std::path::{Path, PathBuf};
@@ -26,6 +27,7 @@ use kalda_storage::{
 use batches::{batch_of, data_batch, is_unreadable_for_kafka, records_of};
 pub use batches::{decode_batches, fetched_records};
 pub use carry_out::{CarryOutError, Outcome};
+pub use retention::Retention;
 pub use snapshots::{SnapshotJob, format};
 
 use crate::quorum::{Batch, LogView, OffsetAndEpoch, Restored, VoterSet};
@@ -102,10 +104,14 @@ pub struct MetadataLog {
     disk: Arc<dyn Disk>,
     snapshot: Option<SnapshotId>,
     bytes_since_snapshot: u64,
+    /// When the last snapshot was begun or fetched, or when the log was opened.
+    last_snapshot_ms: WallMs,
     /// The voters if no record contains them.
     static_voters: VoterSet,
-    /// The end of the last batch that Kafka cannot read and that no snapshot replaces yet.
-    unreadable_up_to: Option<Offset>,
+    /// A snapshot is due as soon as it can end here.
+    snapshot_wanted_at: Option<Offset>,
+    /// The limits since the last call of [`Self::shorten`].
+    limits: Retention,
 }
 
 impl MetadataLog {
@@ -121,8 +127,10 @@ impl MetadataLog {
             disk: Arc::clone(opening.disk),
             snapshot: None,
             bytes_since_snapshot: 0,
+            last_snapshot_ms: opening.now_ms,
             static_voters: opening.static_voters.clone(),
-            unreadable_up_to: None,
+            snapshot_wanted_at: None,
+            limits: Retention::UNLIMITED,
         };
         let view = opened.view()?;
         let (disk, dir) = (&**opening.disk, opened.log.dir());
@@ -160,20 +168,10 @@ impl MetadataLog {
         &mut self.log
     }
 
-    /// Whether a snapshot up to `committed_end` is due: because `every_bytes` were appended since
-    /// the last one, or because the log has batches that Kafka cannot read. Kafka does not read
-    /// batches before a snapshot.
-    #[must_use]
-    pub fn is_snapshot_due(&self, committed_end: Offset, every_bytes: u64) -> bool {
-        // After a start, the log is there before any of it is known to be committed.
-        let is_newer = committed_end > self.snapshot.map_or(Offset::ZERO, |id| id.end_offset);
-        is_newer && self.bytes_since_snapshot >= every_bytes
-            || self.unreadable_up_to.is_some_and(|end| end <= committed_end)
-    }
-
+    /// Kafka does not read the batches before a snapshot.
     fn note_unreadable(&mut self, batch: &Batch) {
         if is_unreadable_for_kafka(batch) {
-            self.unreadable_up_to = Some(batch.end_offset());
+            self.want_snapshot_at(batch.end_offset());
         }
     }
 

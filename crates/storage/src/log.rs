@@ -245,13 +245,15 @@ impl Log {
     /// Closes the files of old segments, and those of the active one if it needs no sync. They are
     /// opened again when needed.
     pub fn close_idle_files(&mut self) {
-        let is_clean = self.unsynced.has_no_files(self.log_end);
-        let sealed = self.segments.len() - 1;
-        for (index, segment) in self.segments.iter_mut().enumerate() {
-            if index < sealed || is_clean {
-                segment.close();
-            }
+        self.close_sealed_files();
+        if self.unsynced.has_no_files(self.log_end) {
+            self.active_mut().close();
         }
+    }
+
+    /// Closes the files of all segments but the active one. They are opened again when needed.
+    pub fn close_sealed_files(&mut self) {
+        self.segments.iter_mut().rev().skip(1).for_each(Segment::close);
     }
 
     /// Closes all files, because the process has no descriptors left. If some of them need a sync,

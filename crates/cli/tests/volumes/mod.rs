@@ -1,5 +1,6 @@
 //! Volumes that come back empty, old or late, and nodes that are restarted after they have ended.
 
+mod behind;
 mod nodes;
 mod refusals;
 

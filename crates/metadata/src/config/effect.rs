@@ -235,13 +235,8 @@ const WITHOUT: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "Kalda keeps the metadata log short by itself: it writes a snapshot when enough was appended, and deletes what the snapshot covers.",
-        &[
-            "internal.metadata.*",
-            "metadata.log.max.snapshot.interval.ms",
-            "metadata.log.segment.*",
-            "metadata.max.retention.*",
-        ],
+        "They are for Kafka's tests of the metadata log. Small segments follow from a small metadata.max.retention.bytes.",
+        &["internal.metadata.*"],
     ),
     (
         "Nodes fetch the metadata log and its snapshots in pieces of at most 1 MiB.",

@@ -14,6 +14,9 @@ use super::{MetadataLog, OpenError};
 use crate::quorum::{LogView, VoterSet};
 use crate::snapshot::{self, SnapshotContent, SnapshotId};
 
+/// The extension of a snapshot that is being fetched.
+const PART: &str = "part";
+
 /// Creates the directory of the metadata log in `log_dir`, with a snapshot that contains the first
 /// voters, like `kafka-storage format` with `--standalone` or `--initial-controllers` (KIP-853).
 ///
@@ -58,6 +61,10 @@ impl SnapshotJob {
         let content = SnapshotContent { records, voters: self.voters };
         let encoded = snapshot::encode(&content, self.id.epoch, self.now_ms.0, self.now_ms);
         let written = encoded.and_then(|bytes| self.disk.replace(&self.path, &bytes));
+        if written.is_err() {
+            // On a full disk, the unfinished file would keep the last space from the log.
+            let _may_be_missing = self.disk.remove_file(&self.path.with_added_extension("tmp"));
+        }
         written.map_err(failed)?;
         Ok(self.id)
     }
@@ -85,7 +92,8 @@ impl MetadataLog {
         now_ms: WallMs,
     ) -> SnapshotJob {
         self.bytes_since_snapshot = 0;
-        self.unreadable_up_to = self.unreadable_up_to.filter(|end| *end > id.end_offset);
+        self.last_snapshot_ms = now_ms;
+        self.snapshot_wanted_at = self.snapshot_wanted_at.filter(|end| *end > id.end_offset);
         let path = self.log.dir().join(id.to_string());
         SnapshotJob { id, path, disk: Arc::clone(&self.disk), voters, now_ms }
     }
@@ -140,11 +148,12 @@ impl MetadataLog {
         now_ms: WallMs,
     ) -> Result<Option<LogView>, StorageError> {
         let path = self.log.dir().join(id.to_string());
-        let part = path.with_added_extension("part");
+        let part = path.with_added_extension(PART);
         let failed = |source| StorageError::Disk { path: part.clone(), source };
         let mode = OpenMode::Create;
         let file = self.disk.open(&part, mode).map_err(failed)?;
         if position == 0 {
+            self.drop_parts_older_than(id)?;
             file.set_len(0).map_err(failed)?;
         }
         file.write_all_at(bytes, position).map_err(failed)?;
@@ -168,7 +177,8 @@ impl MetadataLog {
         self.drop_older_than(id)?;
         self.snapshot = Some(id);
         self.bytes_since_snapshot = 0;
-        self.unreadable_up_to = None;
+        self.last_snapshot_ms = now_ms;
+        self.snapshot_wanted_at = None;
         let (voters, version) = content.voters.unwrap_or_else(|| (self.static_voters.clone(), 0));
         Ok(Some(LogView::from_snapshot(id, voters, version)))
     }
@@ -224,6 +234,19 @@ impl MetadataLog {
         let failed = |source| self.disk_error(source);
         for older in self.snapshots().map_err(failed)?.into_iter().filter(|other| *other < id) {
             self.disk.remove_file(&self.log.dir().join(older.to_string())).map_err(failed)?;
+        }
+        self.drop_parts_older_than(id)
+    }
+
+    /// Removes what is left of fetches that were given up.
+    fn drop_parts_older_than(&self, id: SnapshotId) -> Result<(), StorageError> {
+        let failed = |source| self.disk_error(source);
+        for entry in self.disk.list(self.log.dir()).map_err(failed)? {
+            if let Some((name, PART)) = entry.name.rsplit_once('.')
+                && SnapshotId::from_file_name(name).is_some_and(|other| other < id)
+            {
+                self.disk.remove_file(&self.log.dir().join(&entry.name)).map_err(failed)?;
+            }
         }
         Ok(())
     }

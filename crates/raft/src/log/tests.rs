@@ -2,6 +2,7 @@
 
 mod alone;
 mod crash;
+mod retention;
 
 use kalda_env::FsDisk;
 use kalda_protocol::stored::metadata::TopicRecord;
@@ -194,12 +195,11 @@ fn a_snapshot_is_due_if_kafka_cannot_read_the_log() {
     drop(log);
     let (mut alone, _) = start(dir.path());
     assert_eq!(alone.log.end_offset(), Offset(2));
-    assert!(!alone.log.is_snapshot_due(Offset::ZERO, u64::MAX), "it is not committed");
-    assert!(!alone.log.is_snapshot_due(Offset::ZERO, 1), "it would be empty, and have no epoch");
-    assert!(alone.log.is_snapshot_due(Offset(1), u64::MAX));
+    assert!(!alone.log.is_snapshot_due(Offset::ZERO, WallMs(1000)), "it is not committed");
+    assert!(alone.log.is_snapshot_due(Offset(1), WallMs(1000)));
     alone.snapshot(vec![topic("a")]);
-    assert!(!alone.log.is_snapshot_due(Offset(2), u64::MAX));
+    assert!(!alone.log.is_snapshot_due(Offset(2), WallMs(1000)));
     drop(alone);
     let (alone, _) = start(dir.path());
-    assert!(!alone.log.is_snapshot_due(Offset(3), u64::MAX));
+    assert!(!alone.log.is_snapshot_due(Offset(3), WallMs(1000)));
 }

@@ -22,6 +22,7 @@ use std::time::Duration;
 use kalda_coordinator::{GroupSettings, TransactionSettings};
 use kalda_metadata::config::{InvalidConfig, broker_key};
 use kalda_partitions::topic_settings::BrokerWide;
+use kalda_raft::Retention;
 use kalda_raft::quorum::QuorumSettings;
 use kalda_replication::QuotaWindow;
 use kalda_security::quota::Window;
@@ -156,8 +157,8 @@ pub(crate) struct ControllerSettings {
     pub(crate) idle_interval_ms: Option<i64>,
     /// `delegation.token.expiry.check.interval.ms`; `None` without `delegation.token.secret.key`.
     pub(crate) tokens_interval_ms: Option<i64>,
-    /// `metadata.log.max.record.bytes.between.snapshots`.
-    pub(crate) snapshot_bytes: u64,
+    /// The limits of the metadata log, on brokers too.
+    pub(crate) retention: Retention,
 }
 
 /// The settings of the replica fetchers.
@@ -357,9 +358,24 @@ impl ControllerSettings {
             load_interval: from.ms("balance.interval.ms")?,
             balance_interval_ms: is_balanced.then_some(balance_interval_ms),
             idle_interval_ms: Some(idle_interval_ms).filter(|ms| *ms > 0),
-            snapshot_bytes: from.number("metadata.log.max.record.bytes.between.snapshots")?,
+            retention: metadata_retention(from)?,
         })
     }
+}
+
+fn metadata_retention(from: &Reader<'_>) -> Result<Retention, InvalidConfig> {
+    let bytes: i64 = from.number("metadata.max.retention.bytes")?;
+    let ms: i64 = from.number("metadata.max.retention.ms")?;
+    let segment_ms: i64 = from.number("metadata.log.segment.ms")?;
+    let snapshot_ms: i64 = from.number("metadata.log.max.snapshot.interval.ms")?;
+    Ok(Retention {
+        bytes: u64::try_from(bytes).unwrap_or(u64::MAX),
+        ms: if ms < 0 { i64::MAX } else { ms },
+        segment_bytes: from.number("metadata.log.segment.bytes")?,
+        segment_ms: if segment_ms <= 0 { i64::MAX } else { segment_ms },
+        snapshot_bytes: from.number("metadata.log.max.record.bytes.between.snapshots")?,
+        snapshot_ms: if snapshot_ms == 0 { i64::MAX } else { snapshot_ms },
+    })
 }
 
 impl FetcherSettings {

@@ -86,6 +86,8 @@ pub(crate) struct QuorumLoop {
     resigning: Vec<oneshot::Sender<()>>,
     /// Whether a snapshot is being written.
     pub(super) is_writing_snapshot: bool,
+    /// When the retention of the log is applied next.
+    pub(super) shorten_at: MonotonicMs,
     /// Nodes of other clusters. An error is logged once for each.
     foreign: BTreeSet<HostPort>,
     has_warned_of_withheld_votes: bool,
@@ -124,6 +126,7 @@ impl QuorumLoop {
             active: None,
             resigning: Vec::new(),
             is_writing_snapshot: false,
+            shorten_at: now_ms,
             foreign: BTreeSet::new(),
             has_warned_of_withheld_votes: false,
             has_warned_of_objection: false,
@@ -134,6 +137,7 @@ impl QuorumLoop {
         let image = this.loader.image().clone();
         let old = Publication::Image { image, changes: Changes::default(), end: Offset::ZERO };
         let _ended = this.publications.send(old);
+        this.shorten();
         this.perform(effects);
         this.serve().await;
     }
@@ -188,7 +192,7 @@ impl QuorumLoop {
         let retry_at = self.retry_at.unwrap_or(MonotonicMs::NEVER);
         // A node that cannot send must not conclude that the leader is silent.
         let quorum = if self.is_writing { MonotonicMs::NEVER } else { self.quorum.wake_at() };
-        quorum.min(active).min(retry_at).min(self.now_ms() + 3_600_000)
+        quorum.min(active).min(retry_at).min(self.shorten_at)
     }
 
     /// Extends broker sessions after the process or the machine was suspended.
@@ -305,6 +309,9 @@ impl QuorumLoop {
     /// Updates the rest of the node after a batch of events.
     fn after_events(&mut self) {
         self.advance();
+        if self.shorten_at <= self.now_ms() {
+            self.shorten();
+        }
         self.adjust_patience();
         let is_leading = self.quorum.role() == RoleName::Leader;
         if !is_leading && !self.is_writing || self.quorum.log().voters().len() < 2 {
@@ -443,6 +450,8 @@ impl QuorumLoop {
     fn on_report(&mut self, input: &Input) -> Result<(), CarryOutError> {
         let Input::SnapshotInstalled(view) = input else { return Ok(()) };
         let read = self.log.log.lock().newest_snapshot_records()?;
+        // The files of the replaced log are still on the disk.
+        self.shorten_at = self.now_ms();
         // The node may have read further ahead.
         let Some((id, records)) = read.filter(|(id, _)| id.end_offset >= self.committed_end) else {
             return Ok(());

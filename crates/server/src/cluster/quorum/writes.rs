@@ -9,7 +9,7 @@ use kalda_model::WallMs;
 use kalda_net::task::spawn_local;
 use kalda_partitions::DataDirectory;
 use kalda_raft::quorum::Effect;
-use kalda_raft::{CarryOutError, Outcome, SnapshotId};
+use kalda_raft::{CarryOutError, Outcome, Retention, SnapshotId};
 use kalda_storage::Checkpoint;
 
 use super::driver::QuorumLoop;
@@ -20,8 +20,10 @@ use crate::node::checkpoints::write_checkpoint;
 /// What waits for its place in the order.
 pub(super) enum Step {
     Effect(Effect),
-    /// Removes what a new snapshot replaces.
+    /// Replaces the older snapshots with a new one.
     FinishSnapshot(SnapshotId),
+    /// Deletes the old segments that the snapshot covers.
+    Shorten(Retention),
 }
 
 pub(super) struct Written {
@@ -101,6 +103,7 @@ impl Step {
         matches!(
             self,
             Self::FinishSnapshot(_)
+                | Self::Shorten(_)
                 | Self::Effect(Append(_) | Persist(_) | Truncate(_) | WriteSnapshot { .. })
         )
     }
@@ -115,6 +118,17 @@ impl Step {
             Self::FinishSnapshot(id) => {
                 let finished = shared.log.lock().finish_snapshot(*id);
                 finished.err().inspect(|error| directory.fail(error));
+                Ok(None)
+            }
+            Self::Shorten(retention) => {
+                let shortened = shared.log.lock().shorten(*retention, wall_ms);
+                match shortened {
+                    Ok(0) => {}
+                    Ok(bytes) => tracing::info!(
+                        "deleted {bytes} bytes of the metadata log that a snapshot covers"
+                    ),
+                    Err(error) => directory.fail(&error),
+                }
                 Ok(None)
             }
             // A node does not start if its metadata log ends below the recovery point in the checkpoint.
