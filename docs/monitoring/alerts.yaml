@@ -60,6 +60,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.path }} at {{ $labels.instance }} is almost full"
+      - alert: KaldaInodesAlmostUsed
+        expr: kalda_log_dir_free_inodes / kalda_log_dir_total_inodes < 0.05
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.path }} at {{ $labels.instance }} has almost no free inodes"
+          action: "Delete other files or unused topics, or raise `segment.bytes`."
       - alert: KaldaRecordsDeletedEarly
         expr: increase(kalda_log_dir_early_deleted_bytes_total[1h]) > 0
         labels: {severity: warning}

@@ -47,13 +47,32 @@ pub struct Entry {
     pub is_dir: bool,
 }
 
-/// The size of the file system that contains a path, in bytes.
+/// The size of the file system that contains a path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Space {
-    /// The total size.
+    /// Its bytes; 0 if it reports no size, like a tmpfs without a limit.
     pub total: u64,
-    /// The space that is free for unprivileged processes.
+    /// The bytes that are free for unprivileged processes; the largest number if it reports no size.
     pub usable: u64,
+    /// `None` if it reports no number, like btrfs.
+    pub inodes: Option<Inodes>,
+}
+
+/// The inodes of a file system. Each file and each directory takes one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Inodes {
+    /// All of them.
+    pub total: u64,
+    /// Those that are free for unprivileged processes.
+    pub usable: u64,
+}
+
+impl Space {
+    /// Whether fewer than `count` files can be created.
+    #[must_use]
+    pub fn has_fewer_inodes_than(self, count: u64) -> bool {
+        self.inodes.is_some_and(|inodes| inodes.usable < count)
+    }
 }
 
 /// A file system.
@@ -310,7 +329,12 @@ impl Disk for FsDisk {
 
     fn space(&self, path: &Path) -> io::Result<Space> {
         let stat = statvfs(path)?;
-        Ok(Space { total: stat.f_blocks * stat.f_frsize, usable: stat.f_bavail * stat.f_frsize })
+        let total = stat.f_blocks.saturating_mul(stat.f_frsize);
+        let usable = if total > 0 { stat.f_bavail.saturating_mul(stat.f_frsize) } else { u64::MAX };
+        // Some network file systems count only the used inodes, and report -1 as free.
+        let has_inodes = stat.f_files > 0 && stat.f_favail <= stat.f_files;
+        let inodes = has_inodes.then_some(Inodes { total: stat.f_files, usable: stat.f_favail });
+        Ok(Space { total, usable, inodes })
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Arc<dyn DiskFile>>> {

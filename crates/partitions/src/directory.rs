@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+use kalda_env::disk::Space;
 use kalda_env::{Clock, Disk, LogLimit, Shortage, Threads};
 use kalda_metrics::{Counter, Durations};
 use kalda_model::{
@@ -241,8 +242,8 @@ impl DataDirectory {
     /// The plan for the present free space.
     pub fn plan(&self) -> DiskPlan {
         let (_, last) = *self.room.lock();
-        let now = |total, usable| DiskPlan { total, usable, ..last };
-        self.storage.space().map_or(last, |space| now(space.total, space.usable))
+        let now = |Space { total, usable, inodes }| DiskPlan { total, usable, inodes, ..last };
+        self.storage.space().map_or(last, now)
     }
 
     /// The room at the last look.
@@ -392,15 +393,20 @@ impl DataDirectory {
         let Some(left_out) = self.shortages.log_limit.due(self.clock.monotonic_ms()) else {
             return;
         };
+        let lacks_inodes = shortage == Shortage::Space && self.plan().scarce_inodes().is_some();
+        let lacking = if lacks_inodes { "inodes".to_owned() } else { shortage.to_string() };
         let remedy = match shortage {
             Shortage::Descriptors => {
                 "raise the limit of open files of the broker (`ulimit -n`, LimitNOFILE)"
+            }
+            Shortage::Space if lacks_inodes => {
+                "delete topics or other files on its file system; new files wait until then"
             }
             Shortage::Space => "free space on its file system; writes wait until there is some",
             Shortage::Memory | Shortage::Other => "the broker will retry",
         };
         tracing::warn!(
-            "log directory {} is short of {shortage}: {error}; {remedy} ({left_out} more since the last such line)",
+            "log directory {} is short of {lacking}: {error}; {remedy} ({left_out} more since the last such line)",
             self.shown_path
         );
     }

@@ -1,6 +1,8 @@
 //! The plan for a disk that fills up: who may write at which free space. No I/O. See
 //! `docs/decisions/0032-a-nearly-full-disk-keeps-space-for-its-repair.md`.
 
+use kalda_env::disk::Inodes;
+
 /// What takes space on a disk, in the order in which it must stop. The metadata never stops.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Claim {
@@ -33,15 +35,17 @@ pub enum Room {
     Exhausted,
 }
 
-/// One look at a file system, in bytes.
+/// One look at a file system.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct DiskPlan {
-    /// Its size.
+    /// Its size in bytes; 0 if it reports none.
     pub total: u64,
-    /// Its free space.
+    /// Its free bytes.
     pub usable: u64,
-    /// `log.dir.free.bytes.min`. With 0, only a failed write stops anything.
+    /// `log.dir.free.bytes.min`. With 0, only a failed write or a lack of inodes stops anything.
     pub min: u64,
+    /// Its inodes, if it counts them.
+    pub inodes: Option<Inodes>,
 }
 
 /// Each room with the first claim that it allows.
@@ -79,12 +83,40 @@ impl DiskPlan {
     /// The room after this look. `has_failed` says that a write failed a moment ago, for example because of a quota.
     #[must_use]
     pub fn room(self, before: Room, has_failed: bool) -> Room {
-        let step = STEPS.into_iter().find(|(_, claim)| self.usable >= self.floor(*claim));
-        match step.map_or(Room::Exhausted, |(room, _)| room) {
+        match self.room_by_bytes().max(self.room_by_inodes()) {
             room if has_failed || room == Room::Short && before >= Room::Full => {
                 room.max(Room::Full)
             }
             room => room,
+        }
+    }
+
+    /// The inodes, if they leave less room than the bytes. XFS and ZFS derive their number from the free bytes.
+    #[must_use]
+    pub fn scarce_inodes(self) -> Option<Inodes> {
+        if self.room_by_inodes() > self.room_by_bytes() { self.inodes } else { None }
+    }
+
+    /// Whether there are no inodes for the log of a new partition. It stops before the producers of the others do.
+    #[must_use]
+    pub fn refuses_logs(self) -> bool {
+        self.inodes.is_some_and(|inodes| inodes.usable < 2 * inodes_min(inodes))
+    }
+
+    fn room_by_bytes(self) -> Room {
+        let step = STEPS.into_iter().find(|(_, claim)| self.usable >= self.floor(*claim));
+        step.map_or(Room::Exhausted, |(room, _)| room)
+    }
+
+    /// Internal topics go on, because they seldom need a file.
+    fn room_by_inodes(self) -> Room {
+        let Some(inodes) = self.inodes else { return Room::Enough };
+        let min = inodes_min(inodes);
+        match inodes.usable {
+            usable if usable < min / 2 => Room::Full,
+            usable if usable < min => Room::Short,
+            usable if usable < 2 * min + (inodes.total / 10).min(100_000) => Room::Tight,
+            _ => Room::Enough,
         }
     }
 
@@ -98,10 +130,13 @@ impl DiskPlan {
     /// The largest segment that a compaction or a split may write now. The other half is for concurrent writers.
     #[must_use]
     pub fn rewrite_bytes_max(self) -> u64 {
-        // Some file systems report no sizes.
-        let free = if self.total == 0 { u64::MAX } else { self.usable };
-        free.saturating_sub(self.floor(Claim::Rewrite)) / 2
+        self.usable.saturating_sub(self.floor(Claim::Rewrite)) / 2
     }
+}
+
+/// The free inodes below which producers stop.
+fn inodes_min(inodes: Inodes) -> u64 {
+    (inodes.total / 20).min(256)
 }
 
 #[cfg(test)]
@@ -113,7 +148,7 @@ mod tests {
         [Claim::Delay, Claim::Producer, Claim::Follower, Claim::InternalTopic, Claim::Rewrite];
 
     fn with(usable: u64) -> DiskPlan {
-        DiskPlan { total: 1000, usable, min: 100 }
+        DiskPlan { total: 1000, usable, min: 100, inodes: None }
     }
 
     #[test]
@@ -140,9 +175,30 @@ mod tests {
     }
 
     #[test]
+    fn a_lack_of_inodes_stops_deleted_topics_then_new_logs_then_producers() {
+        let plan = |bytes, usable| DiskPlan {
+            inodes: Some(Inodes { total: 6000, usable }),
+            ..with(bytes)
+        };
+        for (usable, room, refuses_logs) in [
+            (1112, Enough, false),
+            (1111, Tight, false),
+            (511, Tight, true),
+            (255, Short, true),
+            (127, Full, true),
+            (0, Full, true),
+        ] {
+            let plan = plan(900, usable);
+            assert_eq!((plan.room(Enough, false), plan.refuses_logs()), (room, refuses_logs));
+            assert_eq!(plan.scarce_inodes().is_some(), room > Enough, "{usable}");
+        }
+        assert_eq!(plan(0, 0).scarce_inodes(), None, "the bytes are the cause");
+    }
+
+    #[test]
     fn a_rewrite_has_room_wherever_internal_topics_stop() {
         for min in [1 << 20, 64 << 20, 1 << 40] {
-            let plan = DiskPlan { total: 1 << 41, usable: 0, min };
+            let plan = DiskPlan { total: 1 << 41, usable: 0, min, inodes: None };
             assert!(CLAIMS.map(|claim| plan.floor(claim)).is_sorted_by(|one, next| one > next));
             let stopped = DiskPlan { usable: plan.floor(Claim::InternalTopic), ..plan };
             assert!(stopped.rewrite_bytes_max() >= (min / 32).min(2 << 20));

@@ -493,7 +493,7 @@ impl Disk for SimDisk {
 
     fn space(&self, _path: &Path) -> io::Result<Space> {
         let usable = if self.machine_disk.faults().is_full { 0 } else { 1 << 40 };
-        Ok(Space { total: 1 << 41, usable })
+        Ok(Space { total: 1 << 41, usable, inodes: None })
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Arc<dyn DiskFile>>> {

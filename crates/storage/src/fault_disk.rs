@@ -354,7 +354,8 @@ impl Disk for FaultDisk {
     }
 
     fn space(&self, _: &Path) -> io::Result<Space> {
-        Ok(Space { total: 1 << 40, usable: self.lock().faults.usable.unwrap_or(1 << 40) })
+        let usable = self.lock().faults.usable.unwrap_or(1 << 40);
+        Ok(Space { total: 1 << 40, usable, inodes: None })
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Arc<dyn DiskFile>>> {

@@ -1,9 +1,9 @@
-//! A file that keeps some space for a restart on a full disk: without it, a node could not write its
+//! Files that keep some bytes and inodes for a restart on a full disk: without them, a node could not write its
 //! metadata, and no topic could be deleted.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use kalda_env::{Disk, OpenMode};
 
@@ -12,37 +12,56 @@ const FILE: &str = "kalda-reserve";
 /// Enough for the metadata log, the checkpoints and the deletion of topics.
 const BYTES: usize = 8 << 20;
 const CHUNK_BYTES: usize = 1 << 16;
+/// The number of empty files beside it. Enough for a segment and a snapshot of the metadata log, and for the
+/// temporary files of the checkpoints.
+pub const INODES: u64 = 12;
 
-/// Removes the file if the disk has less free space than the file keeps. Returns whether it did so.
+/// Removes the files that keep what the disk lacks. Returns whether there were any.
 ///
 /// # Errors
 /// The disk failed.
 pub fn release(disk: &dyn Disk, dir: &Path) -> io::Result<bool> {
-    let file = dir.join(FILE);
-    if !disk.exists(&file) || disk.space(dir)?.usable >= BYTES as u64 {
-        return Ok(false);
+    let (space, mut files) = (disk.space(dir)?, Vec::new());
+    if space.has_fewer_inodes_than(INODES) {
+        files.extend(empty_files(dir).filter(|file| disk.exists(file)));
     }
-    disk.remove_file(&file)?;
-    Ok(true)
+    // An earlier release has left no empty files.
+    let needs_its_inode = files.is_empty() && space.has_fewer_inodes_than(1);
+    if (space.usable < BYTES as u64 || needs_its_inode) && disk.exists(&dir.join(FILE)) {
+        files.push(dir.join(FILE));
+    }
+    files.iter().try_for_each(|file| disk.remove_file(file))?;
+    Ok(!files.is_empty())
+}
+
+fn empty_files(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    (1..=INODES).map(move |number| dir.join(format!("{FILE}-{number}")))
 }
 
 /// Fails like a full disk if `bytes` would leave less than half of a released reserve.
 pub(crate) fn check_room(disk: &dyn Disk, dir: &Path, bytes: u64) -> io::Result<()> {
-    // Some file systems report no sizes.
-    match disk.space(dir).is_ok_and(|it| it.total > 0 && it.usable < bytes + BYTES as u64 / 2) {
+    match disk.space(dir).is_ok_and(|it| it.usable < bytes + BYTES as u64 / 2) {
         true => Err(io::ErrorKind::StorageFull.into()),
         false => Ok(()),
     }
 }
 
-/// Writes the file, unless it is complete or the disk would then have less free space than
+/// Writes the missing files, unless the disk would then have few inodes, or less free space than
 /// `free_min`. A file with other content is replaced, because it may take no space.
 ///
 /// # Errors
 /// The disk failed.
 pub fn keep(disk: &dyn Disk, dir: &Path, free_min: u64) -> io::Result<()> {
-    let file = dir.join(FILE);
-    if disk.space(dir)?.usable < free_min + 2 * BYTES as u64 || is_complete(disk, &file)? {
+    let (space, file) = (disk.space(dir)?, dir.join(FILE));
+    if space.usable < free_min + 2 * BYTES as u64 || space.has_fewer_inodes_than(8 * INODES) {
+        return Ok(());
+    }
+    if space.inodes.is_some() {
+        for empty in empty_files(dir).filter(|empty| !disk.exists(empty)) {
+            disk.open(&empty, OpenMode::Create)?;
+        }
+    }
+    if is_complete(disk, &file)? {
         return Ok(());
     }
     let written = disk.open(&file, OpenMode::Create)?;

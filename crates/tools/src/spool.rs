@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use kalda_client::Record;
+use kalda_env::{Disk as _, FsDisk};
 
 use crate::random_id::random_uuid;
 
@@ -41,8 +42,7 @@ impl Spool {
 
     fn inside(directory: PathBuf) -> Self {
         // A broker may use the same disk.
-        let room = rustix::fs::statvfs(&directory)
-            .map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize) / 4);
+        let room = FsDisk.space(&directory).map_or(0, |space| space.usable / 4);
         Self { directory, file: None, sizes: Vec::new(), room, block: Vec::new() }
     }
 

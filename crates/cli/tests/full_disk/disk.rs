@@ -29,9 +29,16 @@ impl SmallDisk {
             let journal = format!("size={}m", 300_u64.saturating_sub(mib + 18).max(64));
             format(300, Command::new("mkfs.xfs").args(["-d", "agcount=2", "-l", &journal]));
         } else {
-            let size = format!("size={mib}m,mode=0755");
-            run(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(&at));
+            return Self::in_memory(at, &format!("size={mib}m"));
         }
+        Self(at)
+    }
+
+    /// A tmpfs with these mount options.
+    pub(crate) fn in_memory(at: PathBuf, options: &str) -> Self {
+        fs::create_dir_all(&at).unwrap();
+        let options = format!("{options},mode=0755");
+        run(Command::new("mount").args(["-t", "tmpfs", "-o", &options, "tmpfs"]).arg(&at));
         Self(at)
     }
 

@@ -7,6 +7,7 @@
 //! seed, and `KALDA_FILE_SYSTEM=ext4` or `xfs` uses image files instead of file systems in memory.
 
 mod disk;
+mod inodes;
 mod nodes;
 mod round;
 mod writers;

@@ -183,11 +183,13 @@ fn log_dir(result: DescribeLogDirsResult) -> LogDir {
             is_future: partition.is_future_key,
         })
     });
+    // Apache Kafka sends 0 for a file system that reports no size.
+    let has_size = result.total_bytes > 0;
     LogDir {
         path: result.log_dir,
         error: Error::from_code(result.error_code, None),
         replicas: replicas.collect(),
-        total_bytes: Some(result.total_bytes).filter(|bytes| *bytes >= 0),
-        usable_bytes: Some(result.usable_bytes).filter(|bytes| *bytes >= 0),
+        total_bytes: has_size.then_some(result.total_bytes),
+        usable_bytes: (has_size && result.usable_bytes >= 0).then_some(result.usable_bytes),
     }
 }

@@ -287,6 +287,14 @@ fn disks(measured: &Measured, full_in_s: impl Fn(&str) -> Option<f64>, all: &mut
             let text = format!("log directory {path} has failed");
             let command = "doctor".to_owned();
             all.push(Alert { is_critical: true, ..alert("DiskFailed", path, text, command) });
+        } else if disk.free_inodes < disk.total_inodes * FREE_MIN
+            && disk.free >= disk.total * FREE_MIN
+        {
+            let text = format!("the disk of {path} has only {} free inodes", disk.free_inodes);
+            all.push(Alert {
+                is_critical: true,
+                ..alert("DiskFull", path, text, "doctor".to_owned())
+            });
         } else if disk.is_short {
             let text = format!("the disk of {path} {DISK_IS_SHORT}");
             all.push(Alert { is_critical: true, ..full(text) });

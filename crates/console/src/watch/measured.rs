@@ -76,6 +76,8 @@ pub(super) struct Clients {
 pub(super) struct Disk {
     pub(super) total: f64,
     pub(super) free: f64,
+    pub(super) total_inodes: f64,
+    pub(super) free_inodes: f64,
     pub(super) is_offline: bool,
     /// Whether it has less than `log.dir.free.bytes.min`.
     pub(super) is_short: bool,
@@ -210,6 +212,8 @@ impl Measured {
                 }
                 "kalda_log_dir_total_bytes" => it.disk(label("path")).total = value,
                 "kalda_log_dir_free_bytes" => it.disk(label("path")).free = value,
+                "kalda_log_dir_total_inodes" => it.disk(label("path")).total_inodes = value,
+                "kalda_log_dir_free_inodes" => it.disk(label("path")).free_inodes = value,
                 "kalda_log_dir_short" => it.disk(label("path")).is_short = value > 0.0,
                 "kalda_log_dir_slow" => it.disk(label("path")).is_slow = value > 0.0,
                 "kalda_log_dir_offline" => it.disk(label("path")).is_offline = value > 0.0,

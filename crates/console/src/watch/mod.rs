@@ -154,6 +154,7 @@ impl Watch {
             | NodeQuery::CoordinatorMemory
             | NodeQuery::RefusedConnection
             | NodeQuery::ShortDisks
+            | NodeQuery::FewInodes
             | NodeQuery::SlowDisks => Value::Null,
             NodeQuery::Node(hours) => {
                 let all = ["records", "bytes", "requests", "produce", "disk"];

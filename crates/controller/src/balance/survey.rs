@@ -115,11 +115,15 @@ impl Controller<'_> {
 
     fn hosts(&self, loads: &Loads) -> Vec<Host> {
         let (members, mut racks) = (self.balanced_brokers(), BTreeMap::new());
+        let reports = self.image.brokers.keys().filter_map(|id| loads.of_broker(*id));
+        // A file system that reports no size counts as the largest.
+        let largest = reports.map(|it| it.total_bytes).max().unwrap_or(1).max(1);
+        let capacity = |total_bytes: i64| if total_bytes > 0 { total_bytes } else { largest };
         let hosts = self.image.brokers.values().map(|broker| {
             let (report, next) = (loads.of_broker(broker.id), racks.len());
             Host {
                 rack: *racks.entry(&broker.rack).or_insert(next),
-                capacity_bytes: report.map_or(1, |it| it.total_bytes.max(1)) as f64,
+                capacity_bytes: report.map_or(1, |it| capacity(it.total_bytes)) as f64,
                 // The other half is for what producers add meanwhile.
                 room_bytes: report.map_or(0, |it| it.usable_bytes / 2) as f64,
                 takes_part: members.contains(&broker.id),

@@ -250,6 +250,7 @@ impl<'a> Call<'a> {
             | Self::Node(
                 NodeQuery::Alerts
                 | NodeQuery::ShortDisks
+                | NodeQuery::FewInodes
                 | NodeQuery::SlowDisks
                 | NodeQuery::RefusingPartitions
                 | NodeQuery::CoordinatorMemory

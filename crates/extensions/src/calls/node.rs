@@ -33,6 +33,8 @@ pub enum NodeQuery {
     TopicBytes,
     /// The log directories that take no records from producers now. The alerts need the metrics, and come later.
     ShortDisks,
+    /// The log directories that run out of inodes: a list of [`FewInodes`].
+    FewInodes,
     /// The number of partitions that take no new producer ids.
     RefusingPartitions,
     /// A [`CoordinatorMemory`] if that memory is nearly used up, or else null.
@@ -56,6 +58,20 @@ pub struct SlowDisk {
     pub node: i32,
     /// Its absolute path.
     pub path: String,
+}
+
+/// A log directory that runs out of inodes before it runs out of bytes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FewInodes {
+    /// Its absolute path.
+    pub path: String,
+    /// The free inodes of its file system.
+    pub free: u64,
+    /// All of them.
+    pub total: u64,
+    /// Whether new partitions wait for inodes.
+    pub refuses_logs: bool,
 }
 
 /// Why a broker has refused a connection.

@@ -9,8 +9,8 @@ use kalda_client::{Admin, Error};
 use kalda_extensions::calls::backup::Query;
 use kalda_extensions::calls::losses::ALERT as LOST_RECORDS;
 use kalda_extensions::calls::node::{
-    COORDINATOR_MEMORY, CoordinatorMemory, DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW, NodeQuery,
-    RefusedConnection, SlowDisk,
+    COORDINATOR_MEMORY, CoordinatorMemory, DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW, FewInodes,
+    NodeQuery, RefusedConnection, SlowDisk,
 };
 use kalda_extensions::jobs::{self, JobStatus};
 use kalda_model::BrokerId;
@@ -63,6 +63,8 @@ pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Valu
         async move {
             let alerts = admin.query_kalda(id, &NodeQuery::Alerts.to_string()).await?;
             let short = admin.query_kalda(id, &NodeQuery::ShortDisks.to_string()).await?;
+            let few = admin.query_kalda(id, &NodeQuery::FewInodes.to_string()).await?;
+            let alerts = with_few_inodes(with_short_disks(parse(&alerts), &short), id, &few);
             let lost = super::losses::alerts(&admin, id).await?;
             let refusing = NodeQuery::RefusingPartitions.to_string();
             let refusing = refused_producers(id, &admin.query_kalda(id, &refusing).await?);
@@ -70,7 +72,7 @@ pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Valu
             let memory = admin.query_kalda(id, &NodeQuery::CoordinatorMemory.to_string()).await?;
             let refusing = refusing.into_iter().chain(refused_connection(id, &refused));
             let refusing = refusing.chain(coordinator_memory(id, &memory));
-            Ok([Vec::from_iter(refusing), with_short_disks(parse(&alerts), &short), lost].concat())
+            Ok([Vec::from_iter(refusing), alerts, lost].concat())
         }
     });
     let (results, mut alerts) = tokio::join!(results, slow_disks(admin, brokers));
@@ -146,16 +148,38 @@ fn parse(result: &str) -> Vec<Value> {
 /// Marks the alert of each disk that refuses producers. Adds it if the broker has not raised it yet.
 fn with_short_disks(mut alerts: Vec<Value>, short: &str) -> Vec<Value> {
     for path in serde_json::from_str::<Vec<String>>(short).unwrap_or_default() {
-        let known = alerts.iter().position(|it| it["rule"] == DISK_FULL && it["subject"] == *path);
-        let mut alert = known.map_or_else(
-            || json!({"rule": DISK_FULL, "subject": path, "command": "doctor"}),
-            |at| alerts.remove(at),
-        );
+        let mut alert = take_disk_alert(&mut alerts, &path);
         alert["text"] = format!("the disk of {path} {DISK_IS_SHORT}").into();
         (alert["isCritical"], alert["refusesProducers"]) = (true.into(), true.into());
         alerts.push(alert);
     }
     alerts
+}
+
+/// The same for each disk that runs out of inodes. Its text names them as the cause.
+fn with_few_inodes(mut alerts: Vec<Value>, broker: BrokerId, few: &str) -> Vec<Value> {
+    for disk in serde_json::from_str::<Vec<FewInodes>>(few).unwrap_or_default() {
+        let FewInodes { path, free, total, refuses_logs } = disk;
+        let mut alert = take_disk_alert(&mut alerts, &path);
+        let outcome = match (alert["refusesProducers"] == true, refuses_logs) {
+            (true, _) => "takes no records from producers",
+            (false, true) => "takes no new partitions",
+            (false, false) => "keeps no deleted topics",
+        };
+        alert["text"] = format!("the disk of {path} on broker {broker} has only {free} of {total} inodes left, and {outcome}").into();
+        (alert["isCritical"], alert["refusesLogs"]) = (refuses_logs.into(), refuses_logs.into());
+        (alert["broker"], alert["freeInodes"]) = (broker.0.into(), free.into());
+        alerts.push(alert);
+    }
+    alerts
+}
+
+fn take_disk_alert(alerts: &mut Vec<Value>, path: &str) -> Value {
+    let known = alerts.iter().position(|it| it["rule"] == DISK_FULL && it["subject"] == path);
+    known.map_or_else(
+        || json!({"rule": DISK_FULL, "subject": path, "command": "doctor"}),
+        |at| alerts.remove(at),
+    )
 }
 
 /// The alert of a broker whose partitions take no new producer ids. `count` is its number of them.
@@ -216,12 +240,12 @@ pub fn is_unreachable(alerts: &[Value], broker: BrokerId) -> bool {
     alerts.iter().any(|it| it["rule"] == UNREACHABLE && it["subject"] == subject.as_str())
 }
 
-/// The texts of the alerts that make the cluster degraded: a disk is slow or refuses producers, replicas stay closed, new
-/// groups are refused, or clients cannot connect to a broker, or will not within a day.
+/// The texts of the alerts that make the cluster degraded: a disk is slow or refuses producers or new partitions, replicas
+/// stay closed, new groups are refused, or clients cannot connect to a broker, or will not within a day.
 pub(super) fn refused_clients(alerts: &[Value]) -> impl Iterator<Item = &str> {
     let is_refused = |alert: &&Value| {
         let is_of = |rule| alert["rule"].as_str() == Some(rule);
-        let is_short = alert["refusesProducers"] == true;
+        let is_short = alert["refusesProducers"] == true || alert["refusesLogs"] == true;
         is_short
             || is_of(DISK_SLOW)
             || is_of(UNLOADED)

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use kalda_env::disk::Space;
 use kalda_model::{Offset, WallMs};
-use kalda_storage::{LogConfig, StorageError};
+use kalda_storage::{LogConfig, StorageError, reserve};
 
 use super::MetadataLog;
 
@@ -58,6 +58,10 @@ impl Retention {
             total => (total / DISK_PART).min(space.usable / FREE_PART),
         };
         let bytes = self.bytes.min(room);
+        if space.has_fewer_inodes_than(reserve::INODES) {
+            // A roll that fails would stop the metadata, and with it the deletion of topics.
+            return Self { bytes, segment_bytes: u64::MAX, segment_ms: i64::MAX, ..self };
+        }
         Self {
             bytes,
             segment_bytes: self.segment_bytes.min((bytes / u64::from(SEGMENTS_MIN)).max(BYTES_MIN)),

@@ -335,6 +335,7 @@ fn remove_files(replicas: &Arc<Replicas>) {
     for directory in &replicas.node.directories {
         let may_wait = directory.room().allows(Claim::Delay);
         if !may_wait {
+            replicas.kept.give_inodes(directory);
             replicas.kept.give_way(directory, 0);
         }
         let now_ms = if may_wait { replicas.node.clock.monotonic_ms() } else { MonotonicMs::NEVER };
@@ -393,7 +394,7 @@ fn remove_deleted(replicas: &Arc<Replicas>) {
     }
 }
 
-fn remove_directory(directory: &DataDirectory, path: &Path) {
+pub(crate) fn remove_directory(directory: &DataDirectory, path: &Path) {
     // A start takes a name in the checkpoint without any directory for a loss. A full disk must still be freed.
     if let Err(error) = checkpoints::forget_deleted(directory) {
         tracing::debug!("the checkpoints are written later: {error}");

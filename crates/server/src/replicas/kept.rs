@@ -158,20 +158,37 @@ impl KeptLogs {
 
     /// Dooms the topics in a directory that were deleted first, until the others take no more than `bytes_max`.
     pub(crate) fn give_way(&self, directory: &Arc<DataDirectory>, bytes_max: u64) {
+        self.doom_oldest(directory, "space", |kept| kept.offsets.bytes, bytes_max);
+    }
+
+    /// Dooms all topics in a directory that is short of inodes. Logs without records take some too.
+    pub(crate) fn give_inodes(&self, directory: &Arc<DataDirectory>) {
+        if directory.plan().scarce_inodes().is_some() {
+            self.doom_oldest(directory, "inodes", |_| 1, 0);
+        }
+    }
+
+    fn doom_oldest(
+        &self,
+        directory: &Arc<DataDirectory>,
+        what: &str,
+        taken_by: fn(&Kept) -> u64,
+        taken_max: u64,
+    ) {
         let mut all = self.logs.lock();
         let own = all
             .values_mut()
             .filter(|kept| Arc::ptr_eq(&kept.directory, directory) && !kept.is_doomed);
-        let mut newest = Vec::from_iter(own.filter(|kept| kept.offsets.bytes > 0));
+        let mut newest = Vec::from_iter(own.filter(|kept| taken_by(kept) > 0));
         newest.sort_by_key(|kept| std::cmp::Reverse(kept.deleted_ms));
-        let mut bytes = 0;
+        let mut taken = 0;
         for topic in
             newest.chunk_by_mut(|a, b| (a.deleted_ms, &a.topic) == (b.deleted_ms, &b.topic))
         {
-            bytes += topic.iter().map(|kept| kept.offsets.bytes).sum::<u64>();
-            if bytes > bytes_max {
+            taken += topic.iter().map(|kept| taken_by(kept)).sum::<u64>();
+            if taken > taken_max {
                 tracing::warn!(
-                    "the deleted topic {} gives up its space in {}",
+                    "the deleted topic {} gives up its {what} in {}",
                     topic[0].topic,
                     directory.shown_path()
                 );

@@ -53,15 +53,19 @@ impl Space {
     #[inline]
     fn refuses(&self, claim: Claim, partition: &HostedPartition) -> bool {
         self.is_any_short() && {
-            let claim = if is_internal(partition) { Claim::InternalTopic } else { claim };
+            let claim = if is_internal(&partition.topic) { Claim::InternalTopic } else { claim };
             !partition.directory().room().allows(claim)
         }
     }
 }
 
-fn is_internal(partition: &HostedPartition) -> bool {
-    InternalTopic::named(&partition.topic).is_some()
-        || *partition.topic == *kalda_tier::METADATA_TOPIC
+fn is_internal(topic: &str) -> bool {
+    InternalTopic::named(topic).is_some() || topic == kalda_tier::METADATA_TOPIC
+}
+
+/// Whether the log of a new partition must wait for inodes. It would take those of the other logs and of the metadata.
+pub(crate) fn refuses_log(directory: &DataDirectory, topic: &str) -> bool {
+    !is_internal(topic) && directory.plan().refuses_logs()
 }
 
 fn online(node: &Node) -> impl Iterator<Item = &Arc<DataDirectory>> {
@@ -105,15 +109,17 @@ pub(crate) fn spare_bytes(node: &Node, directory: &DataDirectory) -> u64 {
 fn plan(node: &Node, directory: &DataDirectory) -> Option<DiskPlan> {
     let space = directory.storage.space().ok()?;
     let min = Capacity::free_min(node.dynamic().free_min, space.total);
-    Some(DiskPlan { total: space.total, usable: space.usable, min })
+    Some(DiskPlan { total: space.total, usable: space.usable, min, inodes: space.inodes })
 }
 
 /// The regular look at the free space.
 pub(super) fn watch(replicas: &Replicas) {
     // The broker's own writers stop earlier, so another program has taken this space.
     let starves_metadata = |directory: &&Arc<DataDirectory>| {
-        directory.last_room() >= Room::Full
-            && (directory.is_full() || directory.plan().rewrite_bytes_max() == 0)
+        let is_used_up = |plan: DiskPlan| {
+            plan.rewrite_bytes_max() == 0 || plan.inodes.is_some_and(|it| it.usable == 0)
+        };
+        directory.last_room() >= Room::Full && (directory.is_full() || is_used_up(directory.plan()))
     };
     let starved: Vec<_> = online(&replicas.node).filter(starves_metadata).collect();
     look(replicas, 0);
@@ -137,7 +143,7 @@ fn look(replicas: &Replicas, coming: i64) {
         has_changed |= before != now;
         has_shrunk |= before < now;
         leeway = leeway.min(plan.leeway(now).unwrap_or(u64::MAX));
-        log_change(directory, plan.usable, (before, now));
+        log_change(directory, plan, (before, now));
     }
     // Half, because records also need indexes, and other event loops write during this look.
     let until_look = i64::try_from(leeway / 2).unwrap_or(i64::MAX);
@@ -153,13 +159,24 @@ fn look(replicas: &Replicas, coming: i64) {
     }
 }
 
-fn log_change(directory: &DataDirectory, usable: u64, (before, now): (Room, Room)) {
+fn log_change(directory: &DataDirectory, plan: DiskPlan, (before, now): (Room, Room)) {
     let path = directory.shown_path();
     let stops = |claim| before.allows(claim) && !now.allows(claim);
-    if stops(Claim::Producer) {
+    if let Some(inodes) = plan.scarce_inodes()
+        && now > before
+    {
+        let outcome = match now.allows(Claim::Producer) {
+            true => "it keeps no deleted topics",
+            false => "it takes no records from producers. Delete topics or other files",
+        };
+        tracing::warn!(
+            "the file system of {path} has only {} free inodes: {outcome}",
+            inodes.usable
+        );
+    } else if stops(Claim::Producer) {
         tracing::warn!(
             "the file system of {path} has only {} MiB of free space, less than {FREE_MIN}: it is left for committed offsets and the metadata. Delete records or topics",
-            usable >> 20
+            plan.usable >> 20
         );
     } else if stops(Claim::InternalTopic) {
         tracing::warn!("the file system of {path} is full: its internal topics take no records");
@@ -174,7 +191,7 @@ fn log_change(directory: &DataDirectory, usable: u64, (before, now): (Room, Room
 pub(crate) fn release_reserve(node: &Node, directory: &DataDirectory) {
     match reserve::release(&*node.disk, directory.path()) {
         Ok(true) => tracing::warn!(
-            "the reserve in {} is used: the file system has no other free space",
+            "the reserve in {} is used: the file system has no other free space, or no inodes",
             directory.shown_path()
         ),
         Ok(false) => {}

@@ -3,7 +3,7 @@
 use kalda_extensions::builds::{Build, Builds};
 use kalda_extensions::calls::Call;
 use kalda_extensions::calls::losses::{Query, Reply};
-use kalda_extensions::calls::node::{NodeQuery, SlowDisk};
+use kalda_extensions::calls::node::{FewInodes, NodeQuery, SlowDisk};
 use kalda_partitions::Claim;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
@@ -44,6 +44,7 @@ pub(crate) async fn serve(
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),
         Call::Node(NodeQuery::Activity) => Ok(clients::json(&broker.clients.metrics.activities)),
         Call::Node(NodeQuery::ShortDisks) => Ok(short_disks(&broker.node)),
+        Call::Node(NodeQuery::FewInodes) => Ok(few_inodes(&broker.node)),
         Call::Node(NodeQuery::RefusingPartitions) => {
             Ok(broker.replicas.producer_state.lock().refusing_partitions.to_string())
         }
@@ -97,6 +98,17 @@ fn builds(node: &Node) -> Builds {
     let all = controllers.chain(image.brokers.values().map(|it| (it.id, &it.features)));
     all.map(|(id, features)| (id.0, features.iter().find_map(|it| Build::of_feature(&it.name))))
         .collect()
+}
+
+fn few_inodes(node: &Node) -> String {
+    let online = node.directories.iter().filter(|it| !it.storage.is_offline());
+    let few = online.filter_map(|directory| {
+        let plan = directory.plan();
+        let (inodes, path) = (plan.scarce_inodes()?, directory.shown_path().to_owned());
+        let refuses_logs = plan.refuses_logs();
+        Some(FewInodes { path, free: inodes.usable, total: inodes.total, refuses_logs })
+    });
+    serde_json::json!(Vec::from_iter(few)).to_string()
 }
 
 fn short_disks(node: &Node) -> String {

@@ -21,6 +21,7 @@ use super::metadata_publisher::{OpenedLog, host, report_directory};
 use crate::node::checkpoints;
 use crate::node::in_order::in_order;
 use crate::node::opened::OpenedDirectory;
+use crate::replicas::housekeeping::remove_directory;
 use crate::replicas::kept::Kept;
 use crate::requests::broker::Broker;
 
@@ -155,6 +156,11 @@ pub(super) fn on_start(
     }
     directory.note_outdated_names();
     kept.on_notes(image, broker.node.id);
+    // The recovery of the other logs may need files.
+    if directory.plan().refuses_logs() {
+        kept.give_inodes(directory);
+        kept.remove_doomed(&broker.node, remove_directory);
+    }
     Ok(())
 }
 

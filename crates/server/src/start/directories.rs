@@ -288,7 +288,7 @@ pub(super) fn unusable(path: &Path, error: &StorageError) -> StartError {
                 )
             }
             _ if error.shortage() == Some(Shortage::Space) => format!(
-                "log directory {shown} is full: {source}; free space on its file system or choose another in log.dirs"
+                "log directory {shown} is full: {source}; free space or inodes on its file system, or choose another in log.dirs"
             ),
             _ if error.shortage() == Some(Shortage::Descriptors) => format!(
                 "log directory {shown} cannot be opened: {source}; raise the limit of open files (`ulimit -n`, LimitNOFILE)"

@@ -11,8 +11,11 @@ pub(super) fn release_reserves(config: &BrokerConfig, disk: &dyn Disk) -> bool {
     let mut is_any_released = false;
     // The next write reports a disk that has failed.
     for dir in config.directories().filter(|dir| reserve::release(disk, dir).unwrap_or(false)) {
+        let lacks_inodes =
+            disk.space(dir).is_ok_and(|it| it.has_fewer_inodes_than(2 * reserve::INODES));
+        let state = if lacks_inodes { "has no inodes left" } else { "is full" };
         tracing::warn!(
-            "the file system of {} is full: the node starts with the space that it reserved. Delete records or topics",
+            "the file system of {} {state}: the node starts with the space that it reserved. Delete records or topics",
             dir.display()
         );
         is_any_released = true;

@@ -350,7 +350,7 @@ fn can_step_back(id: BrokerId, partition: &PartitionRegistration) -> bool {
 fn leave_closed(broker: &Broker, topic: &TopicImage, name: &TopicPartition, error: &StorageError) {
     let remedy = match error.shortage() {
         Some(Shortage::Space) => {
-            "Free some space, then restart the broker. Do not remove the files kalda-journal-*: they have its newest records"
+            "Free some space or inodes, then restart the broker. Do not remove the files kalda-journal-*: they have its newest records"
         }
         _ => "Repair it, then restart the broker",
     };

@@ -31,6 +31,7 @@ use crate::node::start_error::StartError;
 use crate::replicas::cleaner::Cleaner;
 use crate::replicas::keys::orders_of;
 use crate::replicas::replica_fetcher::Fetchers;
+use crate::replicas::space::refuses_log;
 use crate::replicas::tier::{Beginning, continues_in_store, recovery_of};
 use crate::replicas::{handovers, log_ends, losses};
 use crate::requests::broker::Broker;
@@ -334,8 +335,8 @@ pub(crate) fn apply_partition(
     }
     let wish = broker.replicas.wished_directories.take(&topic.name, index);
     let Some(directory) = home_of(broker, registration, settings, wish) else { return };
-    // The metadata for all other partitions would wait too.
-    if broker.cluster.disk_watch.hangs(directory) {
+    // On a disk that hangs, the metadata for all other partitions would wait too.
+    if broker.cluster.disk_watch.hangs(directory) || refuses_log(directory, &topic.name) {
         return broker.replicas.pending_logs.add(topic.id, index);
     }
     match make(broker, directory, topic, index, settings, beginning) {

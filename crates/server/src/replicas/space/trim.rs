@@ -45,7 +45,8 @@ pub(in crate::replicas) fn trim(replicas: &Replicas) {
             // A partition that fails is tried again with the next call.
             partitions.iter().for_each(|it| _ = drop_deleted_front(replicas, it, room));
         }
-        let limit = limit.map(|it| it.of(plan.total));
+        // A percentage of an unknown size is no limit.
+        let limit = limit.map(|it| it.of(plan.total)).filter(|bytes| *bytes > 0);
         roll_largest(node, &partitions, limit, room);
         let sizes = partitions.iter().filter_map(|it| it.with_log(|log, _| log.size_bytes()).ok());
         let size = if limit.is_some() { sizes.sum::<u64>() } else { 0 };
@@ -175,7 +176,7 @@ fn kind_of(partition: &HostedPartition, log: &Log) -> Option<Expendable> {
     let policy = log.config().cleanup_policy;
     // A placeholder of a few bytes stands for a whole batch. A shrink would lose what its copy loses.
     let is_spared = log.has_placeholders()
-        || is_internal(partition)
+        || is_internal(&partition.topic)
         || partition.topic.starts_with(STAGING_PREFIX);
     (policy.delete && !policy.compact && !is_spared).then_some(Expendable::Records)
 }

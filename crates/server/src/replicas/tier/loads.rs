@@ -134,7 +134,8 @@ pub(super) struct Want<K, V> {
 impl Loads {
     pub(super) fn new(node: &Node, settings: &CacheSettings) -> Self {
         let home = settings.directory.as_ref().or(node.config.log_dirs.first());
-        let part = home.and_then(|it| node.disk.space(it).ok()).map(|it| it.total / CACHE_PART);
+        let space = home.and_then(|it| node.disk.space(it).ok()).filter(|it| it.total > 0);
+        let part = space.map(|it| it.total / CACHE_PART);
         let capacity = settings.bytes.unwrap_or(CACHE_BYTES.min(part.unwrap_or(CACHE_BYTES)));
         let blocks = BLOCKS_MAX.min(node.disk.open_files_max() / FILES_PART).max(2);
         Self {

@@ -92,12 +92,14 @@ fn describe(
         partitions.sort_by_key(|partition| partition.partition_index);
         DescribeLogDirsTopic { name, partitions }
     });
+    let if_known =
+        |bytes| if space.total > 0 { i64::try_from(bytes).unwrap_or(i64::MAX) } else { -1 };
     DescribeLogDirsResult {
         error_code: ErrorCode::None.code(),
         log_dir,
         topics: topics.collect(),
-        total_bytes: i64::try_from(space.total).unwrap_or(i64::MAX),
-        usable_bytes: i64::try_from(space.usable).unwrap_or(i64::MAX),
+        total_bytes: if_known(space.total),
+        usable_bytes: if_known(space.usable),
         ..DescribeLogDirsResult::default()
     }
 }

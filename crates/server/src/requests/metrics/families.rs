@@ -184,6 +184,10 @@ families! { ALL;
         "Size of the file system of a log directory.";
     DISK_FREE: Gauge "kalda_log_dir_free_bytes" ["path"] "bytes",
         "Free space for this process in that file system.";
+    DISK_TOTAL_INODES: Gauge "kalda_log_dir_total_inodes" ["path"] "inodes",
+        "Number of files and directories that this file system can hold, if it has a limit.";
+    DISK_FREE_INODES: Gauge "kalda_log_dir_free_inodes" ["path"] "inodes",
+        "Number of them that are free.";
     DISK_OFFLINE: Gauge "kalda_log_dir_offline" ["path"] "boolean",
         "1 if the log directory has failed.";
     DISK_SLOW: Gauge "kalda_log_dir_slow" ["path"] "boolean",
@@ -191,7 +195,7 @@ families! { ALL;
     DISK_SYNC: Gauge "kalda_log_dir_sync_seconds" ["path"] "seconds",
         "How long the last small write and its sync took, or the age of one that has not ended.";
     DISK_SHORT: Gauge "kalda_log_dir_short" ["path"] "boolean",
-        "1 if the file system has less free space than log.dir.free.bytes.min, so that producers may be refused.";
+        "1 if the file system has less free space than log.dir.free.bytes.min, or too few inodes, so that producers may be refused.";
     EARLY_DELETED: Counter "kalda_log_dir_early_deleted_bytes_total" ["path"] "bytes",
         "Size of segments that were deleted before their retention because of log.retention.total.bytes.";
 

@@ -11,10 +11,11 @@ use kalda_partitions::Claim;
 use rustix::process::{Resource, getrlimit};
 
 use super::families::{
-    BACKUP_FAILED, BACKUP_TIME, BUILD, CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE, DISK_OFFLINE,
-    DISK_SHORT, DISK_SLOW, DISK_SYNC, DISK_TOTAL, EARLY_DELETED, FAILED_JOBS, FLUSH_SECONDS,
-    HOLD_AGE, JOURNAL_BYTES, MEMORY, MIRROR_LAG, MIRROR_PROBLEMS, MIRROR_TIME, OPEN_FILES,
-    OPEN_FILES_MAX, START_TIME, TABLE_BAD_ROWS, TABLE_LAG, TABLE_REASON, THREAD_SECONDS,
+    BACKUP_FAILED, BACKUP_TIME, BUILD, CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE,
+    DISK_FREE_INODES, DISK_OFFLINE, DISK_SHORT, DISK_SLOW, DISK_SYNC, DISK_TOTAL,
+    DISK_TOTAL_INODES, EARLY_DELETED, FAILED_JOBS, FLUSH_SECONDS, HOLD_AGE, JOURNAL_BYTES, MEMORY,
+    MIRROR_LAG, MIRROR_PROBLEMS, MIRROR_TIME, OPEN_FILES, OPEN_FILES_MAX, START_TIME,
+    TABLE_BAD_ROWS, TABLE_LAG, TABLE_REASON, THREAD_SECONDS,
 };
 use crate::cluster::disk_watch::{DiskWatch, Samples, WatchedDisk};
 use crate::node::Node;
@@ -130,14 +131,17 @@ fn write_disks(node: &Node, page: &mut Page) {
     let seen: Vec<_> = directories
         .map(|it| (Labels::new([("path", it.shown_path())]), it, it.storage.space().ok()))
         .collect();
+    let spaces = seen.iter().filter_map(|(labels, _, space)| Some((labels, (*space)?)));
+    let sized = spaces.clone().filter(|(_, space)| space.total > 0);
     page.family(&DISK_TOTAL);
-    for (labels, _, space) in &seen {
-        space.iter().for_each(|space| page.value(labels, space.total));
-    }
+    sized.clone().for_each(|(labels, space)| page.value(labels, space.total));
     page.family(&DISK_FREE);
-    for (labels, _, space) in &seen {
-        space.iter().for_each(|space| page.value(labels, space.usable));
-    }
+    sized.for_each(|(labels, space)| page.value(labels, space.usable));
+    let counted = spaces.filter_map(|(labels, space)| Some((labels, space.inodes?)));
+    page.family(&DISK_TOTAL_INODES);
+    counted.clone().for_each(|(labels, inodes)| page.value(labels, inodes.total));
+    page.family(&DISK_FREE_INODES);
+    counted.for_each(|(labels, inodes)| page.value(labels, inodes.usable));
     page.family(&DISK_OFFLINE);
     for (labels, it, _) in &seen {
         page.value(labels, it.storage.is_offline());

@@ -159,8 +159,9 @@ fn check_topic(
         return Err(Code::TooLarge.with(format!("The schema needs {batch_bytes} bytes, and max.message.bytes of the topic {name} is {bytes_max}.")));
     }
     if broker.replicas.space.refuses_appends(partition) {
-        return Err(Code::Store
-            .with(format!("The disk of the leader of {name} has too little free space.")));
+        return Err(Code::Store.with(format!(
+            "The disk of the leader of {name} has too little free space, or too few inodes."
+        )));
     }
     Ok(())
 }

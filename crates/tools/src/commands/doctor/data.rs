@@ -149,7 +149,9 @@ async fn log_dirs(admin: &Admin, state: &ClusterState, target: &Target) -> Vec<F
                 for dir in dirs {
                     let refuses =
                         |it: &Value| it["refusesProducers"] == true && it["subject"] == *dir.path;
-                    let is_short = state.alerts.iter().any(refuses);
+                    let few = space::few_inodes(&state.alerts, (id, dir), target);
+                    let is_short = few.is_none() && state.alerts.iter().any(refuses);
+                    findings.extend(few);
                     findings.extend(offline(id, dir));
                     findings
                         .extend(space::check(admin, (id, dir), is_short, &tiered, target).await);

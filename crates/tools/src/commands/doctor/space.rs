@@ -7,6 +7,7 @@ use kalda_client::Admin;
 use kalda_client::admin::{LogDir, TieredReplica};
 use kalda_extensions::jobs::{self, JobStatus};
 use kalda_model::BrokerId;
+use serde_json::Value;
 
 use super::{Finding, Target};
 
@@ -61,6 +62,27 @@ pub(super) async fn check(
         advice(&format!("{left}, and {topic} uses {} MiB", bytes >> 20), topic, remedy, target)
     };
     sizes.iter().map(finding).collect()
+}
+
+/// The finding for a directory that runs out of inodes. Its deleted topics have given way already.
+pub(super) fn few_inodes(
+    alerts: &[Value],
+    (broker, dir): (BrokerId, &LogDir),
+    target: &Target,
+) -> Option<Finding> {
+    let is_its = |alert: &&Value| alert["broker"] == broker.0 && alert["subject"] == *dir.path;
+    let alert = alerts.iter().filter(is_its).find(|alert| alert["freeInodes"].is_u64())?;
+    Some(Finding::new(
+        format!(
+            "Too few inodes: {}. Each of its {} replica(s) takes three, and each segment four more.",
+            alert["text"].as_str()?,
+            dir.replicas.len()
+        ),
+        format!(
+            "Delete other files or unused topics, raise segment.bytes, or enlarge the file system. This lists the replicas: {}",
+            target.command("partition sizes")
+        ),
+    ))
 }
 
 /// The topics that fill the directory, with their bytes. None if other files have most of the `used` bytes.

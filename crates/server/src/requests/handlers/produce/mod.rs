@@ -61,7 +61,7 @@ const LEADER_TIMEOUT_MIN: Duration = Duration::from_secs(30);
 const ADMIN_CLIENT: &str = "__admin_client";
 
 /// The message for a producer whose records would fill the disk.
-const NO_SPACE: &str = "The disk of the leader has too little free space.";
+const NO_SPACE: &str = "The disk of the leader has too little free space, or too few inodes.";
 /// Behind this length, a response names no single records of a refused batch.
 const RECORD_ERRORS_BYTES_MAX: usize = 1 << 20;
 const NO_STORE: &str = "The topic is diskless, and its leader has no object store.";
