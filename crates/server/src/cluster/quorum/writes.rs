@@ -88,7 +88,13 @@ impl QuorumLoop {
         if let Err(error) = done
             && self.retry_later(error)
         {
+            let appends = matches!(step, Step::Effect(Effect::Append(_)));
             self.steps.push_front(step);
+            // The log may keep the space that it lacks.
+            if appends {
+                let retention = self.cluster.node.config.settings.controller.retention;
+                self.steps.push_front(Step::Shorten(retention));
+            }
         }
     }
 }
