@@ -162,6 +162,17 @@ fn a_node_starts_without_inodes_and_a_deletion_frees_some() {
     }
 }
 
+#[test]
+#[ignore = "needs root, to mount small disks"]
+fn without_a_minimum_only_a_failed_write_stops_anything() {
+    let options = format!("size=200m,nr_inodes={INODES}");
+    let node = Node::start(&options, &[("log.dir.free.bytes.min", "0")]);
+    node.await_reserve();
+    node.take_inodes(20);
+    node.client().create("t", 1, &[]);
+    assert!(node.produces("t"));
+}
+
 /// An earlier release has reserved no inodes.
 #[test]
 #[ignore = "needs root, to mount small disks"]

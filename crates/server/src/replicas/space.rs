@@ -64,8 +64,8 @@ fn is_internal(topic: &str) -> bool {
 }
 
 /// Whether the log of a new partition must wait for inodes. It would take those of the other logs and of the metadata.
-pub(crate) fn refuses_log(directory: &DataDirectory, topic: &str) -> bool {
-    !is_internal(topic) && directory.plan().refuses_logs()
+pub(crate) fn refuses_log(node: &Node, directory: &DataDirectory, topic: &str) -> bool {
+    !is_internal(topic) && plan(node, directory).is_some_and(DiskPlan::refuses_logs)
 }
 
 fn online(node: &Node) -> impl Iterator<Item = &Arc<DataDirectory>> {
@@ -106,10 +106,14 @@ pub(crate) fn spare_bytes(node: &Node, directory: &DataDirectory) -> u64 {
     plan(node, directory).map_or(0, |plan| plan.usable.saturating_sub(plan.floor(Claim::Producer)))
 }
 
-fn plan(node: &Node, directory: &DataDirectory) -> Option<DiskPlan> {
+/// The plan for the present space and settings. `None` if the disk has failed.
+pub(crate) fn plan(node: &Node, directory: &DataDirectory) -> Option<DiskPlan> {
     let space = directory.storage.space().ok()?;
     let min = Capacity::free_min(node.dynamic().free_min, space.total);
-    Some(DiskPlan { total: space.total, usable: space.usable, min, inodes: space.inodes })
+    // The operator wants writers to go on until a write fails.
+    let is_off = min == 0 && space.total > 0;
+    let inodes = if is_off { None } else { space.inodes };
+    Some(DiskPlan { total: space.total, usable: space.usable, min, inodes })
 }
 
 /// The regular look at the free space.

@@ -13,7 +13,7 @@ use super::metrics::{clients, topic_bytes};
 use super::{backup, changes, copies, deleted, events, jobs, keys, queues, registry, usage};
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::replicas::{losses, tier};
+use crate::replicas::{losses, space, tier};
 
 /// The result of the call in this request; empty for one of a later release.
 pub(crate) async fn serve(
@@ -103,7 +103,7 @@ fn builds(node: &Node) -> Builds {
 fn few_inodes(node: &Node) -> String {
     let online = node.directories.iter().filter(|it| !it.storage.is_offline());
     let few = online.filter_map(|directory| {
-        let plan = directory.plan();
+        let plan = space::plan(node, directory)?;
         let (inodes, path) = (plan.scarce_inodes()?, directory.shown_path().to_owned());
         let refuses_logs = plan.refuses_logs();
         Some(FewInodes { path, free: inodes.usable, total: inodes.total, refuses_logs })

@@ -10,7 +10,7 @@ use kalda_metadata::shrink::STAGING_PREFIX;
 use kalda_metadata::{Changes, Image, TopicChange, TopicImage};
 use kalda_model::{DirectoryId, LeaderEpoch, Offset, TopicId, TopicPartition, Uuid};
 use kalda_partitions::hosted::{Closed, HostedPartition};
-use kalda_partitions::{Claim, TopicSettings};
+use kalda_partitions::{Claim, DiskPlan, TopicSettings};
 use kalda_protocol::ErrorCode;
 use kalda_storage::checkpoint::read_partition_metadata;
 use kalda_storage::{Log, OpenOptions, PARTITION_METADATA, StorageError};
@@ -23,6 +23,7 @@ use crate::node::in_order::in_order;
 use crate::node::opened::OpenedDirectory;
 use crate::replicas::housekeeping::remove_directory;
 use crate::replicas::kept::Kept;
+use crate::replicas::space;
 use crate::requests::broker::Broker;
 
 /// The metadata of all other partitions waits that long for a slow disk. A log that is still being flushed is not kept.
@@ -157,7 +158,7 @@ pub(super) fn on_start(
     directory.note_outdated_names();
     kept.on_notes(image, broker.node.id);
     // The recovery of the other logs may need files.
-    if directory.plan().refuses_logs() {
+    if space::plan(&broker.node, directory).is_some_and(DiskPlan::refuses_logs) {
         kept.give_inodes(directory);
         kept.remove_doomed(&broker.node, remove_directory);
     }

@@ -336,7 +336,9 @@ pub(crate) fn apply_partition(
     let wish = broker.replicas.wished_directories.take(&topic.name, index);
     let Some(directory) = home_of(broker, registration, settings, wish) else { return };
     // On a disk that hangs, the metadata for all other partitions would wait too.
-    if broker.cluster.disk_watch.hangs(directory) || refuses_log(directory, &topic.name) {
+    if broker.cluster.disk_watch.hangs(directory)
+        || refuses_log(&broker.node, directory, &topic.name)
+    {
         return broker.replicas.pending_logs.add(topic.id, index);
     }
     match make(broker, directory, topic, index, settings, beginning) {
