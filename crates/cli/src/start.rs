@@ -2,6 +2,7 @@
 //! several nodes start, each in its own process.
 
 mod daemon;
+mod log_file;
 mod loopback;
 mod nodes;
 mod ready;

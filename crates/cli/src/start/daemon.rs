@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
+use super::log_file::LogFile;
 use super::{DAEMON_LOG, StartArgs, load};
 use crate::logging;
 
@@ -68,7 +69,10 @@ pub(super) fn spawn(args: &StartArgs) -> Result<(), String> {
 /// What a starting process waits for, according to its log.
 fn waiting_for(log: &Path, begin: u64) -> Option<String> {
     let mut file = std::fs::File::open(log).ok()?;
-    file.seek(SeekFrom::Start(begin)).ok()?;
+    // The process empties a file that has reached its limit.
+    if file.metadata().ok()?.len() >= begin {
+        file.seek(SeekFrom::Start(begin)).ok()?;
+    }
     let mut text = String::new();
     file.read_to_string(&mut text).ok()?;
     let (_, waiting) = text.rsplit_once("INFO waiting for ")?;
@@ -98,7 +102,7 @@ pub(super) fn detach() -> Result<bool, String> {
     }
     // It fails only if the process already leads a session, which is fine too.
     let _session = rustix::process::setsid();
-    let log = OpenOptions::new().append(true).create(true).open(&path);
+    let log = LogFile::open(&path);
     let log = log.map_err(|error| format!("{} cannot be written: {error}", path.display()))?;
     logging::of_broker(std::sync::Mutex::new(log));
     Ok(true)
