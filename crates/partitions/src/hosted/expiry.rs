@@ -72,6 +72,7 @@ impl HostedPartition {
         }
         state.log.expire_producers(now_ms);
         state.refusals.expire();
+        state.verifications.expire(monotonic_ms);
     }
 }
 

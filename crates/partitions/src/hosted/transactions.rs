@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kalda_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
+use kalda_model::{LeaderEpoch, MonotonicMs, Offset, ProducerEpoch, ProducerId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchBuilder, BatchFacts, BatchOptions, EndTxnMarker, NO_SEQUENCE, Producer};
 use kalda_replication::Acks;
@@ -21,6 +21,9 @@ use super::condition::AppendCondition;
 use super::waits::{ProduceWait, ProduceWaits};
 use super::{HostedPartition, State, refused};
 use crate::topic_settings::Writer;
+
+/// No request waits so long for its coordinator.
+const GUARD_MS: i64 = 600_000;
 
 /// Allows a producer's batch to begin its transaction in the partition, once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,7 +37,15 @@ pub struct VerificationGuard {
 #[derive(Debug, Default)]
 pub(super) struct Verifications {
     created: u64,
-    by_producer: BTreeMap<ProducerId, (ProducerEpoch, VerificationGuard)>,
+    by_producer: BTreeMap<ProducerId, Verification>,
+}
+
+#[derive(Debug)]
+struct Verification {
+    epoch: ProducerEpoch,
+    guard: VerificationGuard,
+    /// When a request last got the guard.
+    begun_ms: MonotonicMs,
 }
 
 impl Verifications {
@@ -43,21 +54,28 @@ impl Verifications {
         id: ProducerId,
         epoch: ProducerEpoch,
         bumps_epoch: bool,
+        now_ms: MonotonicMs,
     ) -> VerificationGuard {
-        if let Some((known, guard)) = self.by_producer.get(&id)
-            && *known == epoch
+        if let Some(known) = self.by_producer.get_mut(&id)
+            && known.epoch == epoch
         {
-            return *guard;
+            known.begun_ms = now_ms;
+            return known.guard;
         }
         self.created += 1;
         let guard = VerificationGuard { number: self.created, bumps_epoch };
-        self.by_producer.insert(id, (epoch, guard));
+        self.by_producer.insert(id, Verification { epoch, guard, begun_ms: now_ms });
         guard
     }
 
     /// Removes the guard: the transaction has begun here, or was not confirmed.
     pub(super) fn end(&mut self, id: ProducerId) {
         self.by_producer.remove(&id);
+    }
+
+    /// Removes the guards of requests that were refused or dropped before their append. No marker need follow those.
+    pub(super) fn expire(&mut self, now_ms: MonotonicMs) {
+        self.by_producer.retain(|_, known| now_ms - known.begun_ms < GUARD_MS);
     }
 
     /// Invalidates guards after a marker. From `transaction.version` 2 on, a marker has its own
@@ -69,11 +87,11 @@ impl Verifications {
                 || epoch == marker.producer_epoch && marker.transaction_version < 2
         };
         self.by_producer
-            .retain(|id, (epoch, _)| id.own() != marker.producer_id || !is_voided(*epoch));
+            .retain(|id, known| id.own() != marker.producer_id || !is_voided(known.epoch));
     }
 
     fn is_held(&self, id: ProducerId, epoch: ProducerEpoch, guard: VerificationGuard) -> bool {
-        self.by_producer.get(&id) == Some(&(epoch, guard))
+        self.by_producer.get(&id).is_some_and(|known| known.epoch == epoch && known.guard == guard)
     }
 }
 
@@ -101,11 +119,12 @@ impl HostedPartition {
         epoch: ProducerEpoch,
         bumps_epoch: bool,
     ) -> Result<Option<VerificationGuard>, ErrorCode> {
+        let now_ms = self.directory().now_ms();
         let mut state = self.serving()?;
         if state.needs_no_guard(id, epoch) {
             return Ok(None);
         }
-        Ok(Some(state.verifications.begin(id, epoch, bumps_epoch)))
+        Ok(Some(state.verifications.begin(id, epoch, bumps_epoch, now_ms)))
     }
 
     /// The coordinator did not confirm the transaction.

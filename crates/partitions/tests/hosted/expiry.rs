@@ -65,3 +65,21 @@ fn a_burst_of_producers_ends_at_the_limit_and_a_deleted_partition_frees_its_shar
     leader.hosted.retire(ErrorCode::UnknownTopicOrPartition);
     assert!(!leader.producer_budget.is_exceeded());
 }
+
+#[test]
+fn a_guard_expires_unless_a_request_has_lately_asked_for_it() {
+    let leader = Replica::new(ONE, &led_by(ONE, 0, &[ONE]));
+    let epoch = ProducerEpoch(0);
+    let ask = |id| leader.hosted.begin_verification(ProducerId(id), epoch, false).unwrap();
+    let guards = [7, 8].map(|id| (id, ask(id)));
+    leader.clock.advance(MONTH_MS);
+    ask(8);
+    leader.hosted.expire_producers(WallMs(NOW_MS));
+    let outcomes = guards.map(|(id, guard)| {
+        let producer = Producer { id: ProducerId(id), epoch, base_sequence: 0 };
+        let options = BatchOptions { producer, is_transactional: true, ..BatchOptions::default() };
+        let appended = leader.append(options, b"v", Acks::Leader, guard, WallMs(NOW_MS));
+        appended.map(drop).map_err(|it| it.error)
+    });
+    assert_eq!(outcomes, [Err(ErrorCode::InvalidTxnState), Ok(())]);
+}
