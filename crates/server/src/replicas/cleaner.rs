@@ -153,6 +153,7 @@ impl Rounds {
         if !std::mem::replace(&mut self.has_begun, true) {
             return Next::After(backoff);
         }
+        self.forget_deleted();
         let mut round = self.waiting.take().unwrap_or_else(|| Round::begin(&self.replicas));
         let Some(candidates) = round.poll(&self.replicas) else {
             self.waiting = Some(round);
@@ -172,6 +173,13 @@ impl Rounds {
         let backoff = self.replicas.node.dynamic().cleaner.backoff;
         let is_urgent = self.replicas.space.is_any_short();
         Next::After(if is_urgent { backoff.min(SHORT_BACKOFF) } else { backoff })
+    }
+
+    /// A deletion interrupts a compaction, and no later one removes its entries.
+    fn forget_deleted(&mut self) {
+        let image = self.replicas.node.image();
+        self.uncleanable.retain(|(topic, _), _| !image.is_gone(*topic));
+        self.replicas.cleaner.unfinished.lock().retain(|(topic, _), _| !image.is_gone(*topic));
     }
 
     fn is_uncleanable(&self, partition: &HostedPartition) -> bool {
@@ -351,5 +359,27 @@ impl<'a> Throttle<'a> {
         let spent_ms = replicas.node.clock.monotonic_ms() - self.since_ms;
         let early_ms = (due_ms as i64 - spent_ms).min(PAUSE_MS_MAX);
         if early_ms > 0 { replicas.cleaner.wait(early_ms) } else { ControlFlow::Continue(()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{BrokerConfig, Server};
+
+    #[test]
+    fn a_round_forgets_the_partitions_of_topics_that_are_gone() {
+        let home = tempfile::tempdir().unwrap();
+        let settings = [
+            ("log.dirs".to_owned(), home.path().display().to_string()),
+            ("listeners".to_owned(), "PLAINTEXT://127.0.0.1:0".to_owned()),
+        ];
+        let server = Server::start(BrokerConfig::load(None, [], &settings).unwrap().0).unwrap();
+        let replicas = Arc::clone(&server.broker().replicas);
+        replicas.cleaner.unfinished.lock().insert((kalda_model::Uuid(7), 0), Offset(1));
+        Rounds { has_begun: true, ..Rounds::new(Arc::clone(&replicas), 0) }.pass();
+        assert!(replicas.cleaner.unfinished.lock().is_empty());
+        server.stop();
+        server.wait().unwrap();
     }
 }
