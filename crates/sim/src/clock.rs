@@ -15,11 +15,17 @@ pub(crate) struct SimClock {
     /// The last reading, which is returned outside of simulated time.
     now_us: AtomicI64,
     skew_ms: Arc<AtomicI64>,
+    /// The time that has passed between ticks.
+    skipped_ms: Arc<AtomicI64>,
 }
 
 impl SimClock {
     pub(crate) fn new(skew_ms: Arc<AtomicI64>) -> Self {
-        Self { now_us: AtomicI64::new(0), skew_ms }
+        Self { skew_ms, ..Self::default() }
+    }
+
+    pub(crate) fn with_skipped_ms(self, skipped_ms: Arc<AtomicI64>) -> Self {
+        Self { skipped_ms, ..self }
     }
 }
 
@@ -31,7 +37,8 @@ impl Clock for SimClock {
             && let Some(elapsed) = turmoil::sim_elapsed()
         {
             let now_us = i64::try_from(elapsed.as_micros()).unwrap_or(i64::MAX);
-            self.now_us.fetch_max(now_us, Ordering::Relaxed);
+            let skipped_us = self.skipped_ms.load(Ordering::Relaxed) * 1000;
+            self.now_us.fetch_max(now_us + skipped_us, Ordering::Relaxed);
         }
         self.now_us.load(Ordering::Relaxed)
     }

@@ -7,6 +7,7 @@
 
 mod content;
 mod snapshot;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -68,6 +69,7 @@ struct Shared {
     wipes: AtomicU64,
     /// The durable contents of the disk before the last replacement.
     lost: Mutex<Arc<Dir>>,
+    bytes_read: AtomicU64,
     trace: Trace,
     name: String,
 }
@@ -96,6 +98,7 @@ impl MachineDisk {
             sync_ms,
             wipes: AtomicU64::new(0),
             lost: Mutex::default(),
+            bytes_read: AtomicU64::new(0),
             trace,
             name: name.to_owned(),
         };
@@ -515,6 +518,7 @@ impl DiskFile for SimFile {
         let from = content.now.len().min(usize::try_from(position).unwrap_or(usize::MAX));
         let len = bytes.len().min(content.now.len() - from);
         bytes[..len].copy_from_slice(&content.now[from..from + len]);
+        self.disk.machine_disk.shared.bytes_read.fetch_add(len as u64, Ordering::Relaxed);
         Ok(len)
     }
 

@@ -35,6 +35,7 @@ mod trace;
 pub mod volumes;
 mod watch;
 mod workload;
+pub mod year;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -165,9 +166,13 @@ pub fn run(options: Options) -> Outcome {
 }
 
 fn network_of<'a>(seed: u64) -> Sim<'a> {
+    network_with(seed, TICK)
+}
+
+fn network_with<'a>(seed: u64, tick: Duration) -> Sim<'a> {
     turmoil::Builder::new()
         .rng_seed(seed)
-        .tick_duration(TICK)
+        .tick_duration(tick)
         .simulation_duration(Duration::from_secs(1_000_000))
         .min_message_latency(Duration::from_millis(1))
         .max_message_latency(Duration::from_millis(8))

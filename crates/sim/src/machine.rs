@@ -2,16 +2,18 @@
 //! start.
 
 use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::time::Duration;
 
 use kalda_env::{Disk as _, OpenMode};
 use kalda_metadata::Image;
 use kalda_server::{BrokerConfig, Environment, LocalServer, Observer};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use turmoil::Sim;
 
 use crate::chance::Chance;
@@ -31,10 +33,8 @@ pub(crate) const NODE: &str = "{node}";
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 const SOURCE_CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
-/// The settings of every node. The timeouts are short because turmoil does not retransmit lost
-/// packets.
-const SETTINGS: [(&str, &str); 24] = [
-    ("balance.interval.ms", "3000"),
+/// The settings of every node.
+const SETTINGS: [(&str, &str); 8] = [
     ("controller.listener.names", "CONTROLLER"),
     ("security.inter.broker.protocol", "SASL_PLAINTEXT"),
     (
@@ -47,6 +47,11 @@ const SETTINGS: [(&str, &str); 24] = [
     // Controllers do not log in.
     ("super.users", "User:admin;User:ANONYMOUS"),
     ("log.dirs", DATA),
+];
+
+/// Replaces the defaults. The timeouts are short because turmoil does not retransmit lost packets.
+const TUNING: [(&str, &str); 16] = [
+    ("balance.interval.ms", "3000"),
     ("default.replication.factor", "3"),
     ("min.insync.replicas", "2"),
     ("offsets.topic.num.partitions", "2"),
@@ -100,9 +105,13 @@ struct Shared {
     store: SimStore,
     is_tiered: bool,
     settings: Vec<(&'static str, String)>,
+    has_defaults: bool,
     journal_bytes: u64,
     trace: Trace,
     skew_ms: Arc<AtomicI64>,
+    skipped_ms: Arc<AtomicI64>,
+    /// The time that the timers of the process skip in the next tick.
+    skip: watch::Sender<Duration>,
     lookup_ms: Arc<AtomicU64>,
     desired: Cell<Process>,
     lives: Cell<u64>,
@@ -141,11 +150,14 @@ impl Machine {
             store: store.clone(),
             is_tiered: shape.is_tiered,
             settings: shape.settings.clone(),
+            has_defaults: shape.has_defaults,
             // The smallest journal changes its file after one or two groups, and has frequent checkpoints. It
             // would overwrite a record before its erasure.
             journal_bytes: if shape.erases { 4 << 20 } else { 128 << 10 },
             trace: trace.clone(),
             skew_ms: Arc::default(),
+            skipped_ms: Arc::default(),
+            skip: watch::Sender::default(),
             lookup_ms: Arc::default(),
             desired: Cell::new(Process::Up),
             lives: Cell::new(0),
@@ -253,6 +265,19 @@ impl Machine {
         self.shared.skew_ms.store(skew_ms, Ordering::Relaxed);
     }
 
+    /// Lets `time` pass within one tick, for both clocks and all timers of the machines. All must be serving.
+    pub(crate) fn skip_time(machines: &[Self], time: Duration, tick: impl FnOnce()) {
+        for machine in machines {
+            assert!(machine.is_steady(), "{} does not serve", machine.name);
+            machine.shared.skip.send_replace(time);
+        }
+        tick();
+        // Until the end of that tick, turmoil's clock has followed the timers.
+        for machine in machines {
+            machine.shared.skipped_ms.fetch_add(time.as_millis() as i64, Ordering::Relaxed);
+        }
+    }
+
     /// Sets how long the lookup of a host name takes.
     pub(crate) fn set_lookup_ms(&self, lookup_ms: u64) {
         self.shared.lookup_ms.store(lookup_ms, Ordering::Relaxed);
@@ -327,8 +352,9 @@ impl Shared {
         if let Err(error) = format(&disk) {
             return format!("the disk cannot be formatted: {error}");
         }
+        let clock = SimClock::new(Arc::clone(&self.skew_ms));
         let world = Environment {
-            clock: Arc::new(SimClock::new(Arc::clone(&self.skew_ms))),
+            clock: Arc::new(clock.with_skipped_ms(Arc::clone(&self.skipped_ms))),
             rng: Arc::clone(&chance) as Arc<_>,
             disk: Arc::new(disk),
             net: Arc::new(NamedNet::new(
@@ -357,10 +383,20 @@ impl Shared {
                 self.is_leaving.set(true);
                 node.stop().await;
             }
+            never = self.follow_skips() => match never {},
         }
         match node.wait().await {
             Ok(()) => "clean shutdown".to_owned(),
             Err(error) => error.to_string(),
+        }
+    }
+
+    async fn follow_skips(&self) -> Infallible {
+        let mut skips = self.skip.subscribe();
+        loop {
+            skips.changed().await.expect("the machine has the sender");
+            let time = *skips.borrow();
+            tokio::time::advance(time).await;
         }
     }
 
@@ -369,14 +405,16 @@ impl Shared {
             "{} user_admin=\"admin\" user_guest=\"guest\";",
             login("admin").trim_end_matches(';')
         );
-        let own = [
-            ("listener.name.sasl_plaintext.plain.sasl.jaas.config", users),
+        let tuned = [
             ("log.journal.bytes", self.journal_bytes.to_string()),
             // So that even short logs are far behind on one broker, and change between its fetchers.
             (
                 "replica.fetch.max.bytes",
                 if self.place.number == 3 { "4096" } else { "1048576" }.to_owned(),
             ),
+        ];
+        let own = [
+            ("listener.name.sasl_plaintext.plain.sasl.jaas.config", users),
             ("node.id", self.place.number.to_string()),
             ("controller.quorum.voters", self.voters.clone()),
             ("allowed.locations", crate::shape::Shape::of_source().open_bootstrap()),
@@ -384,6 +422,10 @@ impl Shared {
         let own = own.into_iter().chain(self.place.settings());
         let mut settings: Vec<(String, String)> = Vec::new();
         settings.extend(SETTINGS.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        if !self.has_defaults {
+            settings.extend(TUNING.map(|(key, value)| (key.to_owned(), value.to_owned())));
+            settings.extend(tuned.map(|(key, value)| (key.to_owned(), value)));
+        }
         let of_tier = store::BROKER_SETTINGS.iter().filter(|_| self.is_tiered);
         settings.extend(of_tier.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
         settings.extend(own.map(|(key, value)| (key.to_owned(), value)));

@@ -86,6 +86,8 @@ pub(crate) struct Shape {
     pub(crate) is_tiered: bool,
     /// Whether a client erases records.
     pub(crate) erases: bool,
+    /// Whether the nodes keep their default timeouts, sizes and counts.
+    pub(crate) has_defaults: bool,
     /// Settings of all nodes that replace the usual ones.
     pub(crate) settings: Vec<(&'static str, String)>,
 }
@@ -111,6 +113,7 @@ impl Shape {
             sync_ms: SYNC_MS[chance.index(SYNC_MS.len())],
             is_tiered: false,
             erases: false,
+            has_defaults: false,
             settings: Vec::new(),
         }
     }

@@ -7,6 +7,7 @@ mod model;
 mod moves;
 mod seeds;
 mod volumes;
+mod year;
 
 /// The value of an environment variable.
 fn number(name: &str) -> Option<u64> {

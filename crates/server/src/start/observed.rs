@@ -4,11 +4,13 @@
 use std::sync::{Arc, Weak};
 
 use kalda_metadata::Image;
+use kalda_metrics::{Format, Page};
 use kalda_model::LeaderEpoch;
 use kalda_partitions::hosted::ObservedPartition;
 
 use crate::cluster::peer::Active;
 use crate::requests::broker::Broker;
+use crate::requests::metrics::memory;
 
 /// Observes a node while it exists.
 #[derive(Clone, Debug)]
@@ -34,6 +36,14 @@ impl Observer {
             Active::Here(epoch) => Some(epoch),
             Active::Unknown | Active::At(..) => None,
         }
+    }
+
+    /// The lines of `/metrics` about the memory that the node accounts for.
+    #[must_use]
+    pub fn memory_metrics(&self) -> Option<String> {
+        let mut page = Page::new(Format::Prometheus, usize::MAX);
+        memory::write(&*self.broker.upgrade()?, &mut page);
+        Some(page.finish())
     }
 
     /// The partitions that the node hosts and serves, sorted by topic and index.

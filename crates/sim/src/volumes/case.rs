@@ -117,7 +117,7 @@ impl Layout {
             ("log.initial.task.delay.ms", "300000".to_owned()),
             ("balance.interval.ms", "600000".to_owned()),
         ];
-        Shape { places: places.collect(), sync_ms: 2, is_tiered: false, erases: false, settings }
+        Shape { places: places.collect(), sync_ms: 2, settings, ..Shape::of(0) }
     }
 
     fn roles(self) -> Vec<Roles> {

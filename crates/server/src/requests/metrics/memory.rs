@@ -14,7 +14,7 @@ use crate::requests::broker::{Broker, Budgets};
 /// What an idle replica takes, with its metadata.
 const REPLICA_BYTES: usize = 4 << 10;
 
-pub(super) fn write(broker: &Broker, page: &mut Page) {
+pub(crate) fn write(broker: &Broker, page: &mut Page) {
     page.single(&MEMORY_LIMIT, broker.node.config.settings.memory.bytes());
     write_shares(broker, page);
     page.single(&FETCH_SESSIONS, broker.clients.fetch_sessions.count());

@@ -12,7 +12,7 @@ pub(crate) mod health;
 mod lag;
 mod losses;
 mod machine;
-mod memory;
+pub(crate) mod memory;
 pub(crate) mod page;
 mod requests;
 mod shares;
