@@ -6,8 +6,8 @@
 
 use kalda_env::Clock;
 
-/// Hundreds of small requests fit into a turn, so the system call between two turns costs them next to nothing.
-const TURN_US: i64 = 500;
+/// Hundreds of small requests fit into a turn, so the system calls between two turns cost them little.
+const TURN_US: i64 = 1000;
 
 /// The turn of one connection.
 #[derive(Debug, Default)]
