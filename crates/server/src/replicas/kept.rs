@@ -2,10 +2,11 @@
 //! the topic id as their unique part. See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kalda_extensions::state::deleted::{self, KeptLog, Report};
+use kalda_extensions::state::deleted::{self, KeptLog};
 use kalda_metadata::Image;
 use kalda_model::{BrokerId, TopicId, TopicPartition, Uuid};
 use kalda_partitions::DataDirectory;
@@ -254,23 +255,20 @@ impl KeptLogs {
         Some(kept)
     }
 
-    /// What this broker knows of all deleted topics. It looks at the files of each log.
-    pub(crate) fn report(&self, image: &Image) -> Report {
-        let topics = image
-            .kept_topics()
-            .map(|(id, head)| (id.to_string(), (head, image.deleted_partitions(id))));
-        let (mut report, all) =
-            (Report { topics: topics.collect(), ..Report::default() }, self.logs.lock().clone());
+    /// The logs of these topics, by topic id and index. It looks at the files of each log.
+    pub(crate) fn logs_of(
+        &self,
+        ids: RangeInclusive<TopicId>,
+    ) -> BTreeMap<String, BTreeMap<i32, KeptLog>> {
+        let keys = (*ids.start(), i32::MIN)..=(*ids.end(), i32::MAX);
+        let all = Vec::from_iter(self.logs.lock().range(keys).map(|(key, it)| (*key, it.clone())));
+        let mut logs = BTreeMap::<_, BTreeMap<_, _>>::new();
         for ((id, index), Kept { directory, path, offsets, is_doomed, .. }) in all {
             let is_whole = !is_doomed
                 && (offsets.end == 0 || file_bytes(&directory, &path) >= offsets.file_bytes);
-            report
-                .logs
-                .entry(id.to_string())
-                .or_default()
-                .extend(is_whole.then_some((index, offsets)));
+            logs.entry(id.to_string()).or_default().extend(is_whole.then_some((index, offsets)));
         }
-        report
+        logs
     }
 }
 

@@ -22,10 +22,7 @@ pub(super) async fn serve(cx: &RequestContext, selection: &str) -> String {
     let replicas = Arc::clone(&cx.broker.replicas);
     let look = move || {
         let (mut report, ids) = select(&replicas.node.image(), &selection);
-        report.logs = replicas.kept.report(&Image::default()).logs;
-        report
-            .logs
-            .retain(|id, _| id.parse().is_ok_and(|id| ids.iter().any(|ids| ids.contains(&id))));
+        report.logs = ids.into_iter().flat_map(|ids| replicas.kept.logs_of(ids)).collect();
         report
     };
     let mut report = node.on_disk("kalda-deleted", look).await;
