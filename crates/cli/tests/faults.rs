@@ -145,7 +145,7 @@ fn fill_the_disk(fills: Fills) {
     let broker = Broker::start(&home.dirs(&["a"]), &home.path("output"), &unguarded);
     let mut client = broker.client();
     let segment_bytes = if fills == Fills::AtRoll { "1048576" } else { "1500000" };
-    client.create("t", 2, &[("segment.bytes", segment_bytes)]);
+    client.create("t", 2, &[("segment.bytes", segment_bytes), ("retention.ms", "-1")]);
     let mut acknowledged = [0_i64; 2];
     let refused = 'full: loop {
         for index in 0..2 {
@@ -201,7 +201,7 @@ fn a_fast_producer_leaves_the_minimum_of_free_space() {
     let guarded = [("log.dir.free.bytes.min", "1048576")];
     let broker = Broker::start(&home.dirs(&["disk/a", "disk/b"]), &home.path("output"), &guarded);
     let mut client = broker.client();
-    client.create("t", 2, &[]);
+    client.create("t", 2, &[("retention.ms", "-1")]);
     let errors = (0..).map(|n| client.produce("t", n % 2, batch([vec![b'x'; 100_000]])).error_code);
     let accepted = errors.take_while(|error| *error == 0).count();
     assert!((60..=74).contains(&accepted), "{accepted} records fill 7 MiB");
