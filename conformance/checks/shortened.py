@@ -1,9 +1,11 @@
 """Apache Kafka starts on a metadata log that Kalda has shortened, leads with it, and joins a cluster that has one."""
+import functools
 import os
 import pathlib
 import re
 import signal
 import subprocess
+from collections.abc import Callable
 
 from fixtures.broker import free_ports
 from fixtures.check import expect
@@ -21,7 +23,8 @@ class ShortenedLog:
         self.directory = directory
         self.lines: list[str] = []
         ports = free_ports(7)
-        self.ports, self.controllers = dict(zip((*VOTERS, KAFKA), ports)), dict(zip(VOTERS, ports[4:]))
+        self.ports = dict(zip((*VOTERS, KAFKA), ports[:4], strict=True))
+        self.controllers = dict(zip(VOTERS, ports[4:], strict=True))
         os.environ["CLUSTER_ID"] = CLUSTER_ID
         for number in VOTERS:
             self.start_kalda(number)
@@ -51,6 +54,10 @@ class ShortenedLog:
         expect(done.returncode == 0, f"{name}: {done.stdout}{done.stderr}")
         return done.stdout
 
+    def create(self, topic: str, replicas: str) -> None:
+        arguments = ["--create", "--topic", topic, "--replica-assignment", replicas]
+        eventually(lambda: self.tool("topics", *arguments), f"the brokers {replicas}")
+
     def outgrow(self, *numbers: int) -> None:
         """Changes a setting until these nodes have deleted all the metadata records that they had."""
         nodes = [self.cluster.nodes[number] for number in numbers]
@@ -58,8 +65,8 @@ class ShortenedLog:
         for change in range(100, 130):
             value = ",".join(f"{index}:{change}" for index in range(1000, 4000))
             arguments = ["--alter", "--topic", "changing", "--add-config", f"leader.replication.throttled.replicas=[{value}]"]
-            eventually(lambda: self.tool("configs", *arguments), "a change")
-        eventually(lambda: all(min(bases(node)) > last for node, last in zip(nodes, before)), "shorter logs")
+            eventually(functools.partial(self.tool, "configs", *arguments), "a change")
+        eventually(lambda: all(min(bases(node)) > last for node, last in zip(nodes, before, strict=True)), "shorter logs")
 
     def serves_with(self, *numbers: int) -> None:
         eventually(lambda: self.cluster.partition("kept")[2] == list(numbers), f"the ISR {numbers}")
@@ -72,10 +79,10 @@ class ShortenedLog:
         return int(found.group(1)) if found else 0
 
     def joins(self) -> None:
-        eventually(lambda: self.tool("topics", "--create", "--topic", "changing", "--replica-assignment", "1:2:3"), "three brokers")
+        self.create("changing", "1:2:3")
         self.outgrow(*VOTERS)
         self.start_kafka(KAFKA)
-        eventually(lambda: self.tool("topics", "--create", "--topic", "kept", "--replica-assignment", f"{KAFKA}:1:2:3"), "Kafka's broker")
+        self.create("kept", f"{KAFKA}:1:2:3")
         self.serves_with(*VOTERS, KAFKA)
 
     def returns(self) -> None:
@@ -106,7 +113,7 @@ class ShortenedLog:
         self.serves_with(*VOTERS)
         self.outgrow(1, 2)
 
-    def checks(self):
+    def checks(self) -> list[tuple[str, Callable[[], None]]]:
         return [
             ("a new broker of Kafka joins", self.joins),
             ("it returns from behind the start of the log", self.returns),

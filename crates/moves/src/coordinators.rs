@@ -97,8 +97,11 @@ async fn ask_all<R: Request>(
     for broker in admin.nodes().await?.into_iter().map(|node| node.id) {
         let before = leaders(admin, broker, topic).await?.unwrap_or_default();
         let response = admin.connection(broker).await?.call(request).await?;
-        check(error_code(&response), None)
-            .map_err(Error::about(format!("the coordinators on broker {broker}")))?;
+        let code = error_code(&response);
+        let why = (code == ErrorCode::PolicyViolation.code()).then(|| {
+            "they have too little memory to list everything; `kalda doctor` says more".into()
+        });
+        check(code, why).map_err(Error::about(format!("the coordinators on broker {broker}")))?;
         responses.push(response);
         let after = leaders(admin, broker, topic).await?.unwrap_or_default();
         witnesses.push(Witness { broker, before, after });

@@ -19,15 +19,21 @@ const SMALL: usize = 32 << 20;
 /// So many commits share a sync.
 const CONNECTIONS: usize = 32;
 
-fn commit_request(group: String) -> OffsetCommitRequest {
-    let partitions = vec![OffsetCommitRequestPartition::default()];
+/// The offsets of the first partitions, each with a text of this length.
+fn commit_request(group: String, (count, text_len): (i32, usize)) -> OffsetCommitRequest {
+    let partitions = (0..count).map(|partition_index| OffsetCommitRequestPartition {
+        partition_index,
+        committed_metadata: Some("m".repeat(text_len)),
+        ..Default::default()
+    });
+    let partitions = partitions.collect();
     let topic =
         OffsetCommitRequestTopic { name: "calm".to_owned(), partitions, ..Default::default() };
     OffsetCommitRequest { group_id: group, topics: vec![topic], ..Default::default() }
 }
 
 fn commit(client: &mut Client, group: &str) -> ErrorCode {
-    let response = client.call(8, &commit_request(group.to_owned()));
+    let response = client.call(8, &commit_request(group.to_owned(), (1, 0)));
     ErrorCode::from_code(response.topics[0].partitions[0].error_code).unwrap()
 }
 
@@ -42,14 +48,13 @@ fn commit_in_the_end(node: &Node, group: &str) {
     }
 }
 
-/// Commits under new ids of this length. Returns how many of them the node has taken.
-fn abandon(node: &Node, count: usize, id_len: usize) -> usize {
+/// Commits under new ids. Returns how many of them the node has taken.
+fn abandon(node: &Node, count: usize, offsets: (i32, usize)) -> usize {
     let mut clients = Vec::from_iter((0..CONNECTIONS).map(|_| node.client()));
     let mut taken = 0;
     for round in 0..count / CONNECTIONS {
         for (index, client) in clients.iter_mut().enumerate() {
-            let group = format!("{:-<id_len$}", format!("run-{index}-{round}"));
-            client.send(8, &commit_request(group)).unwrap();
+            client.send(8, &commit_request(format!("run-{index}-{round}"), offsets)).unwrap();
         }
         for client in &mut clients {
             let response = client.receive::<OffsetCommitRequest>(8).unwrap();
@@ -85,8 +90,8 @@ fn abandoned_groups_are_refused_at_their_limit_and_their_client_is_named() {
     node.client().create("calm", 1, &[]);
     commit_in_the_end(&node, "billing");
     let before = shares(&node);
-    let taken = abandon(&node, 16_000, 300);
-    assert!((12_000..16_000).contains(&taken), "{taken}");
+    let taken = abandon(&node, 4_160, (1, 2_000));
+    assert!((3_400..4_160).contains(&taken), "{taken}");
     let after = shares(&node);
     let unexplained = after["other"].saturating_sub(before["other"]);
     assert!(unexplained < after["groups"] / 2, "{before:?} {after:?}");
@@ -107,9 +112,9 @@ fn abandoned_groups_are_refused_at_their_limit_and_their_client_is_named() {
 #[test]
 fn a_node_with_more_groups_than_fit_starts_and_lets_the_operator_delete_them() {
     let large = Node::start_in(tempfile::tempdir().unwrap(), 2 * LIMIT);
-    large.client().create("calm", 1, &[]);
+    large.client().create("calm", 8, &[]);
     commit_in_the_end(&large, "early");
-    let count = abandon(&large, 6_400, 8_000);
+    let count = abandon(&large, 1_600, (8, 4_000));
     commit_in_the_end(&large, "late");
     assert!(shares(&large)["groups"] > 3 * SMALL / 2);
     large.broker.stop();

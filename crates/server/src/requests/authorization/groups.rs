@@ -153,16 +153,23 @@ impl Authorize for DescribeGroupsRequest {
 }
 
 impl Authorize for ListGroupsRequest {
-    fn authorize(&mut self, _: &Access<'_>, _: &Image) -> Refused<ListGroupsResponse> {
-        Refused::Nothing
+    fn authorize(&mut self, access: &Access<'_>, _: &Image) -> Refused<ListGroupsResponse> {
+        // A request for one group can make its coordinator load again, which interrupts other groups.
+        if self.kalda_group.is_empty() || lists(access, &self.kalda_group) {
+            return Refused::Nothing;
+        }
+        Refused::All(ListGroupsResponse::default())
     }
 
     fn conceal(response: &mut ListGroupsResponse, access: &Access<'_>) {
-        let sees_all = access.shows(Operation::Describe, ResourceKind::Cluster, CLUSTER_NAME);
-        response.groups.retain(|group| {
-            sees_all || access.shows(Operation::Describe, ResourceKind::Group, &group.group_id)
-        });
+        response.groups.retain(|group| lists(access, &group.group_id));
     }
+}
+
+/// Whether ListGroups shows the group to the client.
+fn lists(access: &Access<'_>, group: &str) -> bool {
+    access.shows(Operation::Describe, ResourceKind::Cluster, CLUSTER_NAME)
+        || access.shows(Operation::Describe, ResourceKind::Group, group)
 }
 
 impl Authorize for DeleteGroupsRequest {

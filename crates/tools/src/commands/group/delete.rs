@@ -1,5 +1,6 @@
 //! `kalda group delete`: one group, or all groups without members whose ids have one beginning.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kalda_client::admin::{Operation, ResourceKind};
@@ -90,6 +91,8 @@ async fn delete_all(
     count: &mut usize,
 ) -> Result<(), String> {
     let mut pauses = 0;
+    // A coordinator that closes may have written the deletion. Such a group is missing from the next list.
+    let mut in_doubt = BTreeSet::new();
     loop {
         let before = *count;
         let mut trouble = found.short.map(|broker| {
@@ -99,6 +102,7 @@ async fn delete_all(
             for batch in ids.chunks(BATCH_LEN) {
                 let results = admin.delete_groups_at(*broker, batch).await;
                 for (id, result) in results.map_err(|error| error.to_string())? {
+                    in_doubt.remove(&id);
                     let Err(error) = result else {
                         *count += 1;
                         continue;
@@ -107,14 +111,18 @@ async fn delete_all(
                         Some(ErrorCode::GroupIdNotFound) => {}
                         Some(ErrorCode::NonEmptyGroup) => found.with_members += 1,
                         Some(code) if code.is_retriable() => {
-                            trouble = Some(format!("{id}: {error}"))
+                            trouble = Some(format!("{id}: {error}"));
+                            in_doubt.insert(id);
                         }
                         _ => return Err(format!("{id}: {error}")),
                     }
                 }
             }
         }
-        let Some(trouble) = trouble else { return Ok(()) };
+        let Some(trouble) = trouble else {
+            *count += in_doubt.len();
+            return Ok(());
+        };
         pauses = if *count > before { 0 } else { pauses + 1 };
         if pauses > PAUSES_MAX {
             return Err(trouble);
