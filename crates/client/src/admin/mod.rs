@@ -54,6 +54,7 @@ mod describe;
 mod diskless;
 mod election;
 mod features;
+mod group_list;
 mod groups;
 mod many_groups;
 mod partitions;
