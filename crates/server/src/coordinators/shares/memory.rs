@@ -64,6 +64,7 @@ mod tests {
             grants.push(grant);
         }
         assert_eq!(grants[0].bytes(), limit / 2);
-        assert!(memory.used() < limit / 2 * 3 + SHORT_BYTES * 8, "{}", memory.used());
+        assert!(memory.used() < limit / 5 * 8, "{}", memory.used());
+        assert!(memory.admits_partition());
     }
 }
