@@ -125,7 +125,7 @@ pub(super) async fn delete(call: &Call<'_>, group: &str) -> Result<Value, Failur
 /// `GET /api/groups/{group}`
 pub(super) async fn describe(call: &Call<'_>, group: &str) -> Result<Value, Failure> {
     let admin = call.admin().with_timeout(PATIENCE);
-    let found = survey_one(&admin, &group).await?;
+    let found = survey_one(&admin, group).await?;
     let Some(own) = found.groups.first() else {
         if !found.gaps.is_empty() {
             return Err(Error::Timeout(format!(

@@ -105,18 +105,18 @@ mod tests {
         let image = image();
         let text = |id| Uuid(id).to_string();
         for (selection, topics, logs, next) in [
-            (Selection::All, vec![10, 20, 30], vec![0..=u128::MAX], None),
-            (Selection::Page(text(0)), vec![10, 20], vec![0..=29], Some(30)),
-            (Selection::Page(text(30)), vec![30], vec![30..=u128::MAX], None),
-            (Selection::Names(["a".into()].into()), vec![10, 30], vec![10..=10, 30..=30], None),
-            (Selection::Id(text(20)), vec![20], vec![20..=20], None),
+            (Selection::All, vec![10, 20, 30], vec![(0, u128::MAX)], None),
+            (Selection::Page(text(0)), vec![10, 20], vec![(0, 29)], Some(30)),
+            (Selection::Page(text(30)), vec![30], vec![(30, u128::MAX)], None),
+            (Selection::Names(["a".into()].into()), vec![10, 30], vec![(10, 10), (30, 30)], None),
+            (Selection::Id(text(20)), vec![20], vec![(20, 20)], None),
             // A purged topic can still have logs.
-            (Selection::Id(text(15)), vec![], vec![15..=15], None),
+            (Selection::Id(text(15)), vec![], vec![(15, 15)], None),
         ] {
             let (report, ids) = select(&image, &selection);
             let found = report.topics.keys().map(|id| id.parse::<Uuid>().unwrap().0);
             assert_eq!(BTreeSet::from_iter(found), BTreeSet::from_iter(topics), "{selection:?}");
-            assert_eq!(Vec::from_iter(ids.iter().map(|ids| ids.start().0..=ids.end().0)), logs);
+            assert_eq!(Vec::from_iter(ids.iter().map(|ids| (ids.start().0, ids.end().0))), logs);
             assert_eq!(report.next, next.map(text));
         }
     }

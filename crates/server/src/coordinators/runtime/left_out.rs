@@ -15,6 +15,15 @@ use crate::coordinators::memory::StateMemory;
 /// Hashes of keys.
 pub(super) type Keys = HashSet<u64>;
 
+/// What a coordinator that lacks keys hands to its next load.
+#[derive(Debug, Default)]
+pub(super) struct Reload {
+    /// The keys to take first.
+    pub(super) wanted: Keys,
+    /// How many loads clients have caused in quick succession.
+    pub(super) streak: u32,
+}
+
 /// What a loaded coordinator lacks.
 #[derive(Debug, Default)]
 pub(super) struct LeftOut {
@@ -30,6 +39,8 @@ pub(super) struct Selection {
     budget: Arc<Budget>,
     /// The memory of what is loaded so far.
     memory: Grant,
+    /// The most of that in this pass.
+    peak_bytes: usize,
     load_max: usize,
     wanted_max: usize,
     left_out: LeftOut,
@@ -77,11 +88,14 @@ impl LeftOut {
 }
 
 impl Selection {
-    pub(super) fn new(memory: &StateMemory, wanted: Keys) -> Self {
+    pub(super) fn new(memory: &StateMemory, wanted: Keys, is_of_groups: bool) -> Self {
+        // An operator can delete only groups, and only loaded ones. So the other coordinators leave them some room.
+        let load_max = if is_of_groups { memory.load_max } else { memory.load_max / 16 * 15 };
         Self {
             budget: Arc::clone(&memory.budget),
             memory: memory.budget.charge(0),
-            load_max: memory.load_max,
+            peak_bytes: 0,
+            load_max,
             // The rest is for the members that join these groups.
             wanted_max: memory.load_max.midpoint(memory.growth_max),
             left_out: LeftOut { wanted, ..LeftOut::default() },
@@ -124,13 +138,19 @@ impl Selection {
     /// Called after each batch.
     pub(super) fn settle(&mut self, shard: &mut impl Coordinator) {
         self.memory.resize(shard.settle() + self.left_out.size_bytes());
+        self.peak_bytes = self.peak_bytes.max(self.memory.bytes());
     }
 
     /// Whether to replay the log again, for what is left out. Tombstones at its end may have freed much memory, and an
     /// open transaction must end even if its producer is gone.
     pub(super) fn begins_pass(&mut self) -> bool {
-        let has_room = self.budget.used() < self.load_max / 8 * 7;
-        let has_work = self.only.is_none() && !self.unfinished.is_empty();
+        let used = self.budget.used();
+        // Other coordinators may leave this one only a little, which deleted groups have taken during the pass.
+        let has_shrunk = self.memory.bytes() < std::mem::take(&mut self.peak_bytes) / 2;
+        let has_room = used < self.load_max / 8 * 7 || (has_shrunk && used < self.load_max);
+        let LeftOut { keys, wanted, .. } = &self.left_out;
+        let has_work = (self.only.is_none() && !self.unfinished.is_empty())
+            || (used < self.wanted_max && !keys.is_disjoint(wanted));
         if self.left_out.keys.is_empty() || !has_room && !has_work {
             return false;
         }

@@ -86,8 +86,8 @@ pub(crate) struct Shards<C: Hosted> {
     /// Notified when this broker has newer metadata.
     metadata_changed: Notify,
     loads: Arc<LoadQueue>,
-    /// What the next load of a partition takes first, if not all fits.
-    wanted: Mutex<BTreeMap<i32, left_out::Keys>>,
+    /// For the next load of each partition of which not all fits.
+    reloads: Mutex<BTreeMap<i32, left_out::Reload>>,
     creating: Creating,
     /// The topic whose settings were checked.
     inspected: Mutex<Option<TopicId>>,
@@ -102,7 +102,7 @@ impl<C: Hosted> Default for Shards<C> {
             asleep_until_ms: AtomicI64::new(i64::MAX),
             metadata_changed: Notify::new(),
             loads: Arc::default(),
-            wanted: Mutex::default(),
+            reloads: Mutex::default(),
             creating: Creating::default(),
             inspected: Mutex::default(),
             outbox: C::Outbox::default(),

@@ -11,8 +11,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use super::{Active, Hosted, LiveShard, State, with_context};
+use crate::config::settings::OFFSETS_TOPIC;
 use crate::coordinators::Coordinators;
-use crate::coordinators::runtime::left_out::Selection;
+use crate::coordinators::runtime::left_out::{Reload, Selection};
 use crate::coordinators::runtime::load::{self, Loaded, NotLoaded};
 
 /// The pause before the load is repeated after a temporary shortage.
@@ -28,8 +29,10 @@ impl<C: Hosted> LiveShard<C> {
         let (state, changed) = (Mutex::new(State::Loading(Vec::new())), Notify::new());
         let shard = Arc::new(Self { partition, leader_epoch, state, changed });
         let empty = C::new(&coordinators.node.config.settings, leader_epoch);
-        let wanted = C::shards(coordinators).wanted.lock().remove(&shard.partition.index);
-        let selection = Selection::new(&coordinators.memory, wanted.unwrap_or_default());
+        let reload = C::shards(coordinators).reloads.lock().remove(&shard.partition.index);
+        let Reload { wanted, streak } = reload.unwrap_or_default();
+        let selection =
+            Selection::new(&coordinators.memory, wanted, C::TOPIC.name == OFFSETS_TOPIC);
         let bounds =
             shard.partition.with_log(|log, _| (log.log_start_offset(), log.log_end_offset()));
         if let Ok((start, end)) = bounds
@@ -66,7 +69,7 @@ impl<C: Hosted> LiveShard<C> {
             if has_failed && load::until_patched(&loading.partition, patches).await {
                 C::shards(&coordinators).reload(&coordinators, &loading);
             }
-            loading.load_the_rest(&coordinators).await;
+            loading.load_the_rest(&coordinators, streak).await;
         });
         shard
     }

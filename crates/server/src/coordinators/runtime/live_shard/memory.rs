@@ -8,9 +8,14 @@ use kalda_protocol::ErrorCode;
 
 use super::{Active, Hosted, LiveShard};
 use crate::coordinators::Coordinators;
+use crate::coordinators::runtime::left_out::Reload;
 
 /// The shortest time between two loads of a coordinator that lacks groups. It serves no request during a load.
 const RELOAD_PAUSE: Duration = Duration::from_secs(2);
+/// Each load begins the sessions of members anew. After so many that clients have caused, dead members get time to expire.
+const STREAK_MAX: u32 = 8;
+/// That time, which is above the default session timeouts.
+const EXPIRY_PAUSE: Duration = Duration::from_secs(60);
 /// How many coordinators load again at a time, only because there is room.
 const RELOADS_MAX: usize = 4;
 
@@ -77,7 +82,11 @@ impl<C: Hosted> LiveShard<C> {
     }
 
     /// If keys are left out: loads the coordinator again when a client needs one of them, or when more would fit.
-    pub(super) async fn load_the_rest(self: &Arc<Self>, coordinators: &Arc<Coordinators>) {
+    pub(super) async fn load_the_rest(
+        self: &Arc<Self>,
+        coordinators: &Arc<Coordinators>,
+        streak: u32,
+    ) {
         let count = self.left_out();
         if count == 0 {
             return;
@@ -91,20 +100,30 @@ impl<C: Hosted> LiveShard<C> {
                 self.partition.index
             );
         }
+        let loaded_bytes = self.size_bytes();
+        let mut waited = Duration::ZERO;
         loop {
             tokio::select! {
                 biased;
                 () = self.closed() => return,
                 () = tokio::time::sleep(RELOAD_PAUSE) => {}
             }
+            waited += RELOAD_PAUSE;
+            let streak = if waited < EXPIRY_PAUSE { streak } else { 0 };
+            // After deletions, it takes its room back even if other coordinators have most of the memory.
+            let has_shrunk = self.size_bytes() < loaded_bytes / 2;
+            let used_max = if has_shrunk { memory.load_max } else { memory.load_max / 4 * 3 };
             // The room of a coordinator that is loading is not free.
-            let has_room = memory.budget.used() < memory.load_max / 4 * 3
+            let has_room = memory.budget.used() < used_max
                 && shards.all().iter().filter(|shard| shard.is_loading()).count() < RELOADS_MAX;
             let wanted = match self.state.lock().active() {
-                Ok(active) if has_room || active.left_out.is_missed() => active.left_out.wanted(),
+                Ok(active) if has_room || (active.left_out.is_missed() && streak < STREAK_MAX) => {
+                    active.left_out.wanted()
+                }
                 _ => continue,
             };
-            shards.wanted.lock().insert(self.partition.index, wanted);
+            let streak = streak + u32::from(!has_room);
+            shards.reloads.lock().insert(self.partition.index, Reload { wanted, streak });
             return shards.reload(coordinators, self);
         }
     }

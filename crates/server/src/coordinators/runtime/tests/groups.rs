@@ -38,7 +38,7 @@ pub(super) async fn ask<R: ShardRequest<GroupShard>>(
         .await
 }
 
-fn commit_request(offset: i64) -> OffsetCommitRequest {
+pub(super) fn commit_request(offset: i64) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition {
         committed_offset: offset,
         ..OffsetCommitRequestPartition::default()

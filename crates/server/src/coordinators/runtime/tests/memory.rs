@@ -3,10 +3,10 @@
 use kalda_coordinator::share::{
     InitializeShareState, ReadShareSummary, ShareKeyOf, ShareStateShard,
 };
-use kalda_coordinator::{Coordinator, GroupShard, TransactionShard};
+use kalda_coordinator::{Coordinator, DeleteGroup, GroupShard, TransactionShard};
 use kalda_model::Offset;
 
-use super::groups::{commit, committed};
+use super::groups::{ask, commit, commit_request, committed};
 use super::transactions::{add, begun, end, init, until};
 use super::*;
 use crate::coordinators::shares::persister;
@@ -57,6 +57,31 @@ fn a_group_that_is_left_out_is_never_taken_for_missing() {
         assert_eq!(committed(&rig).await, Err(ErrorCode::CoordinatorLoadInProgress));
         partial.closed().await;
         rig.live::<GroupShard>().loaded().await;
+        assert_eq!(committed(&rig).await, Ok(7));
+    });
+}
+
+#[test]
+fn deleted_groups_in_the_log_do_not_keep_a_group_from_a_little_room() {
+    let rig = Rig::start(&[]);
+    run(async {
+        rig.create_topic("t").await;
+        find_group_coordinator(&rig).await;
+        let ids = Vec::from_iter((0..60).map(|number| format!("old-{number}")));
+        for id in &ids {
+            let mut request = commit_request(1);
+            request.group_id.clone_from(id);
+            ask(&rig, request, 9).await.unwrap();
+        }
+        assert_eq!(commit(&rig, 7).await, ErrorCode::None);
+        for id in ids {
+            assert_eq!(ask(&rig, DeleteGroup(id), 2).await.unwrap().error_code, 0);
+        }
+        let memory = &rig.broker.coordinators.memory;
+        let _others = memory.budget.charge(memory.load_max - 4_000);
+        rig.move_away_and_back::<GroupShard>().await;
+        rig.live::<GroupShard>().loaded().await;
+        assert_eq!(rig.live::<GroupShard>().left_out(), 0);
         assert_eq!(committed(&rig).await, Ok(7));
     });
 }
