@@ -90,6 +90,8 @@ pub(crate) struct Shares {
     pub(crate) rules: KnownRules,
     /// Notified when the states of new partitions are created.
     pub(crate) initialized: Notify,
+    /// See [`Shares::give_way`].
+    costly_fetches: tokio::sync::Mutex<()>,
 }
 
 impl Shares {
@@ -100,6 +102,14 @@ impl Shares {
             partitions: SharePartitions::default(),
             rules: KnownRules::default(),
             initialized: Notify::new(),
+            costly_fetches: tokio::sync::Mutex::default(),
         }
+    }
+
+    /// Called after a fetch has decoded many records. Such fetches go on one at a time, and the event loop polls its
+    /// sockets before each. If they only yielded, another client would wait for the workers of all queues.
+    pub(crate) async fn give_way(&self) {
+        let _turn = self.costly_fetches.lock().await;
+        tokio::task::yield_now().await;
     }
 }

@@ -32,7 +32,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OnceCell, oneshot};
 
 use super::persister;
-use super::reading::{Sizes, look_into};
+use super::reading::{DECODED_MAX, Sizes, look_into};
 use super::rules::GroupRules;
 use super::waits::Waits;
 use crate::coordinators::Coordinators;
@@ -42,9 +42,6 @@ use crate::replicas::tier::{Search, Sought};
 
 /// What a share partition takes without records: itself, its key in the broker's map, and its small lists.
 const IDLE_BYTES: usize = size_of::<LivePartition>() + 512;
-
-/// After decoding so many records, a fetch begins no further read. A backlog of a few keys can have 200,000 that must wait.
-const DECODED_MAX: usize = 2_000;
 
 /// A share partition.
 #[derive(Debug)]
@@ -96,6 +93,8 @@ pub(crate) struct Fetched {
     pub(crate) seen: Option<FetchedRecords>,
     /// Whether the search for records has stopped early, so that other clients get their turn.
     pub(crate) has_more: bool,
+    /// Whether so many records were decoded that the request should give way now.
+    pub(crate) was_costly: bool,
 }
 
 impl Fetched {
@@ -337,7 +336,9 @@ impl LivePartition {
         if let Some(missed) = missed.filter(|_| records.is_empty()) {
             return Ok(Err(missed));
         }
-        let fetched = Fetched { records, acquired: acquisition.ranges().to_vec(), seen, has_more };
+        let acquired = acquisition.ranges().to_vec();
+        let was_costly = decoded >= DECODED_MAX;
+        let fetched = Fetched { records, acquired, seen, has_more, was_costly };
         self.hosted.traffic.add(Count::BytesOut, fetched.len());
         Ok(Ok(fetched))
     }

@@ -16,6 +16,8 @@ use crate::node::uncached::Pages;
 
 /// The most that is read at once.
 const READ_BYTES_MAX: usize = 1024 * 1024;
+/// After decoding so many records, a fetch begins no further batch. A backlog of a few keys can have 200,000 that must wait.
+pub(super) const DECODED_MAX: usize = 2_000;
 /// A smaller batch is cheaper to send than to cut.
 const CUT_BYTES_MIN: usize = 4 * 1024;
 
@@ -72,6 +74,19 @@ impl Batches {
             found.places.push(place);
         }
         Ok(found)
+    }
+
+    /// Keeps the batches from `index` on only until they have [`DECODED_MAX`] records. Returns their place.
+    fn keep_to_decode(&mut self, index: usize) -> Range<usize> {
+        let mut records = 0;
+        let last = self.batches[index..].iter().position(|batch| {
+            records += batch.last.0 - batch.first.0 + 1;
+            records >= DECODED_MAX as i64
+        });
+        let len = last.map_or(self.batches.len(), |last| index + last + 1);
+        self.batches.truncate(len);
+        self.places.truncate(len);
+        self.places[index].start..self.places[len - 1].end
     }
 
     /// The sizes in this read, which must not be empty.
@@ -136,13 +151,13 @@ pub(super) fn look_into(
     keys_known_end: Offset,
     clock: Clock,
 ) -> io::Result<(Batches, Waits)> {
-    let batches = Batches::of(read)?;
+    let mut batches = Batches::of(read)?;
     let has_waits = |batch: &FetchedBatch| {
         rules.has_delayed_records || rules.partition.is_ordered && batch.last >= keys_known_end
     };
-    let waits = match batches.batches.iter().position(has_waits).zip(batches.places.last()) {
-        Some((index, last)) => {
-            let bytes = read.records().slice(batches.places[index].start..last.end).read()?;
+    let waits = match batches.batches.iter().position(has_waits) {
+        Some(index) => {
+            let bytes = read.records().slice(batches.keep_to_decode(index)).read()?;
             Waits::of(&bytes, rules.has_delayed_records, clock)
         }
         None => Waits::default(),
@@ -161,13 +176,28 @@ fn is_abort(marker: &Records) -> io::Result<bool> {
 mod tests {
     use super::*;
 
+    fn batch(first: i64, last: i64) -> FetchedBatch {
+        FetchedBatch { first: Offset(first), last: Offset(last), is_hidden: false }
+    }
+
+    #[test]
+    fn a_read_ends_with_the_last_batch_that_is_decoded() {
+        let mut read = Batches {
+            batches: vec![
+                batch(0, 8_999),
+                batch(9_000, 9_999),
+                batch(10_000, 19_999),
+                batch(20_000, 20_000),
+            ],
+            places: vec![0..10, 10..20, 20..30, 30..40],
+        };
+        assert_eq!((read.keep_to_decode(3), read.batches.len()), (30..40, 4));
+        assert_eq!((read.keep_to_decode(1), read.batches.len()), (10..30, 3));
+        assert_eq!((read.keep_to_decode(0), read.batches.len()), (0..10, 1));
+    }
+
     #[test]
     fn as_much_is_read_as_a_member_wants() {
-        let batch = |first, last| FetchedBatch {
-            first: Offset(first),
-            last: Offset(last),
-            is_hidden: false,
-        };
         let read = Batches {
             batches: vec![batch(0, 99), batch(100, 199)],
             places: vec![0..1_000, 1_000..2_000],

@@ -308,9 +308,9 @@ impl Fetch<'_> {
                 }
                 Err(error) => Err(error),
             };
-            if fetched.as_ref().is_ok_and(|(_, fetched)| fetched.has_more) {
-                found.has_more = true;
-                tokio::task::yield_now().await;
+            if let Ok((_, Fetched { was_costly: true, has_more, .. })) = &fetched {
+                found.has_more |= has_more;
+                Box::pin(broker.coordinators.share_groups.give_way()).await;
             }
             let fetched = match (fetched, view) {
                 (Ok((live, all)), Ok(Some(view))) if !all.acquired.is_empty() => {
