@@ -269,7 +269,14 @@ impl<C: Hosted> LiveShard<C> {
             // The remaining requests fail when their senders are dropped. Another thread frees the
             // state, because that can take long.
             active.waiting.clear();
-            C::shards(coordinators).loads.submit(&*coordinators.node.threads, move || drop(active));
+            C::shards(coordinators).loads.submit(&*coordinators.node.threads, move || {
+                let is_large = active.memory.bytes() >= 1 << 20;
+                drop(active);
+                // The next load may run on another thread, which does not get these pages otherwise.
+                if is_large {
+                    crate::node::heap::return_free_pages();
+                }
+            });
         }
     }
 
