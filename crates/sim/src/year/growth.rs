@@ -1,7 +1,7 @@
 //! What the nodes hold in each week, and what of it grows.
 //!
-//! Much of it rises and falls, so the high level of the second half is compared with that of the first. The parts of a
-//! disk are compared too, because the journal and the reserve are larger than all that a simulated year adds.
+//! Much of it rises and falls, so the peak of the second half is compared with that of the first. The parts of a disk
+//! are compared too, because the journal and the reserve are larger than all that a simulated year adds.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -87,7 +87,7 @@ impl Growth {
         let mut lines = Vec::new();
         for ((what, unit), values) in &self.series {
             let (first, second) = values.split_at(self.weeks / 2);
-            let [before, after] = [&first[FIRST_WEEKS..], second].map(high_level);
+            let [before, after] = [&first[FIRST_WEEKS..], second].map(|it| peak(what, it));
             if after > before + unit.noise().max(before / 10) {
                 lines.push(format!("{what} ({unit:?}): from {before} to {after}"));
             }
@@ -96,11 +96,12 @@ impl Growth {
     }
 }
 
-/// The peak without the highest eighth of the weeks, in which a file may be just about to be deleted.
-fn high_level(values: &[u64]) -> u64 {
+/// The metadata log has one more file in single weeks, so its highest eighth of the weeks does not count.
+fn peak(what: &str, values: &[u64]) -> u64 {
+    let skipped = if what.ends_with("__cluster_metadata") { values.len() / 8 } else { 0 };
     let mut sorted = values.to_vec();
     sorted.sort_unstable();
-    sorted[sorted.len() - 1 - sorted.len() / 8]
+    sorted[sorted.len() - 1 - skipped]
 }
 
 impl fmt::Display for Growth {
