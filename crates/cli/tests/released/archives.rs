@@ -13,8 +13,10 @@ use tempfile::TempDir;
 
 use crate::process::{Broker, free_port, pause};
 
-/// Version 0.1.0 and version 0.1.1.
-const RELEASES: [&str; 2] = ["eb5dc4ca", "86663147"];
+/// The versions 0.1.0, 0.1.1 and 0.2.0.
+const RELEASES: [&str; 3] = ["eb5dc4ca", "86663147", "ba801233"];
+/// Those with queues, deleted topics, a history of changes, and tables of the latest rows.
+const SINCE_0_2: [&str; 1] = ["ba801233"];
 
 /// The cells that are not null, by the paths of their columns.
 type Row = BTreeMap<String, String>;
@@ -69,24 +71,32 @@ impl Unpacked {
         serde_json::from_slice(&fs::read(newest).unwrap()).unwrap()
     }
 
-    /// The rows in the order of their offsets, when the table has committed this many.
-    fn rows(&self, table: &str, count: usize) -> Vec<Row> {
-        let total = || {
-            let metadata = self.metadata(table);
-            let mut snapshots = metadata["snapshots"].as_array().unwrap().iter();
-            let current = snapshots.find(|it| it["snapshot-id"] == metadata["current-snapshot-id"]);
-            current.unwrap()["summary"]["total-records"].as_str().unwrap().parse::<usize>().unwrap()
-        };
+    /// The numbers in the summary of a table's current snapshot.
+    fn summary(&self, table: &str) -> BTreeMap<String, usize> {
+        let metadata = self.metadata(table);
+        let mut snapshots = metadata["snapshots"].as_array().unwrap().iter();
+        let current = snapshots.find(|it| it["snapshot-id"] == metadata["current-snapshot-id"]);
+        let all = current.unwrap()["summary"].as_object().unwrap().iter();
+        all.filter_map(|(name, it)| Some((name.clone(), it.as_str()?.parse().ok()?))).collect()
+    }
+
+    /// Waits for commits of a table until `is_done`.
+    fn until_committed(&self, table: &str, is_done: impl Fn() -> bool) {
         let deadline = Instant::now() + Duration::from_secs(60);
-        while total() != count {
+        while !is_done() {
             assert!(
                 Instant::now() < deadline,
                 "{table} has {} rows: {}",
-                total(),
+                self.summary(table)["total-records"],
                 self.run("kalda jobs")
             );
             pause(Duration::from_millis(20));
         }
+    }
+
+    /// The rows in the order of their offsets, when the table has committed this many.
+    fn rows(&self, table: &str, count: usize) -> Vec<Row> {
+        self.until_committed(table, || self.summary(table)["total-records"] == count);
         let mut rows = BTreeMap::new();
         for file in parquet_files(self.home.path().join("tables/kalda").join(table)) {
             for found in SerializedFileReader::new(File::open(file).unwrap()).unwrap() {
@@ -239,4 +249,70 @@ fn early_columns_keep_their_types_beside_new_ones() {
     let both = json!({"properties": {"new": {"enum": ["A"]}, "old": {"enum": ["A"]}}}).to_string();
     let shown = node.add(("kinds", 6), "s.json", &both, json!({"new": "A", "old": "A"}));
     assert_eq!(shown, r#"new=A old="A""#);
+}
+
+#[test]
+fn a_queue_keeps_its_failed_tried_and_waiting_jobs() {
+    for release in SINCE_0_2 {
+        let node = Unpacked::start(release);
+        let json = |script| serde_json::from_str::<Value>(&node.run(script)).unwrap();
+        let work = |count: usize| {
+            node.run(&format!(
+                "kalda console-share-consumer --bootstrap-server {} --group jobs --topic jobs \
+                 --max-messages {count} --formatter-property print.delivery=true",
+                node.broker.address
+            ))
+        };
+        assert!(node.run("kalda queue failed jobs").contains("\tfailed"), "{release}");
+        assert_eq!(work(2), "Delivery:2\ttried\nDelivery:1\tnew\n", "{release}");
+        node.run("kalda queue retry jobs");
+        assert_eq!(work(1), "Delivery:1\tfailed\n", "{release}");
+        // The job for the year 2200 is still there.
+        assert_eq!(json("kalda group describe jobs --json")[0]["startOffset"], 2, "{release}");
+    }
+}
+
+#[test]
+fn a_deleted_topic_returns_and_the_history_has_its_changes() {
+    for release in SINCE_0_2 {
+        let node = Unpacked::start(release);
+        let changes = node.run("kalda changes --match gone");
+        for change in ["created the topic gone", "deleted the topic gone", "topic undelete gone"] {
+            assert!(changes.contains(change), "{release}: {changes}");
+        }
+        node.run("kalda topic undelete gone");
+        assert_eq!(node.run("kalda consume gone -e -q"), "a\nb\nc\nd\n", "{release}");
+        assert_eq!(node.run("kalda consume gone -G audit -c 1"), "d\n", "{release}");
+        assert!(node.run("kalda topic describe gone").contains("3000000"), "{release}");
+    }
+}
+
+#[test]
+fn an_erased_key_does_not_return_from_an_earlier_backup() {
+    for release in SINCE_0_2 {
+        let node = Unpacked::start(release);
+        let keys = |topic| node.run(&format!("kalda consume {topic} -e -q -f '%k '"));
+        assert_eq!(keys("people"), "ann bob kim lee ann ", "{release}");
+        node.run("kalda restore --from file://$PWD/backups --topic people --rename people=back");
+        assert_eq!(keys("back"), "ann bob kim lee ", "{release}");
+    }
+}
+
+#[test]
+fn a_table_of_the_latest_rows_finds_the_old_row_of_a_key() {
+    for release in SINCE_0_2 {
+        let node = Unpacked::start(release);
+        let visible = || {
+            let summary = node.summary("people");
+            summary["total-records"] - summary["total-position-deletes"]
+        };
+        assert_eq!(visible(), 4, "{release}");
+        // One batch is one commit: it replaces two rows, and adds one.
+        node.run(
+            r#"printf '%s:{"city":"Riga"}\n' ann bob zoe >moves
+            kalda produce people -K : --schema -X linger.ms=1000 -l moves"#,
+        );
+        node.until_committed("people", || visible() != 4);
+        assert_eq!(visible(), 5, "{release}");
+    }
 }

@@ -18,6 +18,8 @@ remote.log.storage.system.enable=true
 remote.log.manager.task.interval.ms=200
 rlmm.config.remote.log.metadata.topic.num.partitions=1
 offsets.topic.num.partitions=1
+share.coordinator.state.topic.num.partitions=1
+deleted.topic.retention.ms=3153600000000
 offsets.retention.minutes=2147483647
 group.initial.rebalance.delay.ms=0
 log.retention.ms=-1
@@ -96,7 +98,30 @@ add kinds 1 json '{"properties":{"old":{"enum":["A"]}}}' '{"old":"A"}'
 add kinds 2 avsc '{"type":"record","name":"R","fields":[{"name":"u","type":["int","string"]}]}' '{"u":1}'
 add kinds 3 proto 'syntax = "proto3"; message M { optional string first = 1; }' '{"first":"x"}'
 
+# Of this queue's jobs, one is done, one has failed, one waits until the year 2200, one has had an attempt, and one is new.
+work() { kalda console-share-consumer --bootstrap-server "$address" --group jobs --topic jobs --max-messages 1 "$@"; }
+kalda queue create jobs --pauses 10s -c kalda.share.deliver.at.enable=true
+produce jobs done && work
+produce jobs failed && work --reject
+echo waiting | kalda produce jobs -H kalda.deliver-at=7258118400000
+produce jobs tried && work --release
+produce jobs new
+
+kalda topic create gone -c max.message.bytes=3000000
+produce gone a b c d
+kalda consume gone -G audit -c 3
+kalda topic delete gone
+
+kalda topic create people -c iceberg.mode=schema -c iceberg.rows=latest -c iceberg.commit.ms=100
+echo '{"properties":{"city":{"type":"string"}}}' >city.json
+move() { printf '%s\n' "${@:2}" | kalda produce people -K : --schema-file city.json && await has_rows people "$1"; }
+move 5 ann:'{"city":"Oslo"}' bob:'{"city":"Rome"}' eve:'{"city":"Secret"}' kim:'{"city":"Lima"}' lee:'{"city":"Bern"}'
+
 kalda backup --to "file://$home/backups"
+kalda topic erase people --key eve --yes
+move 5 ann:'{"city":"Kyiv"}'
+await grep -rqs '"total-position-deletes": *"1"' tables/kalda/people/metadata
+rm city.json
 kill $node
 wait $node
 
