@@ -6,7 +6,7 @@ use kalda_extensions::state::deleted::text;
 use kalda_metadata::deleted::{self, Head, Partition, Purged};
 use kalda_metadata::shrink::{PAUSED, STAGING_PREFIX};
 use kalda_metadata::{
-    ConfigMap, ConfigResource, KALDA_UNDELETE, PartitionRegistration, TopicImage, VIEW_SOURCE,
+    ConfigMap, ConfigResource, Level, PartitionRegistration, TopicImage, VIEW_SOURCE,
 };
 use kalda_model::{BrokerId, LeaderEpoch, PartitionEpoch, TopicId, WallMs};
 use kalda_protocol::ErrorCode;
@@ -36,9 +36,8 @@ impl Controller<'_> {
     #[must_use]
     pub fn keep_deleted(&self, records: &[MetadataRecord], now_ms: WallMs) -> Vec<MetadataRecord> {
         let retention_ms = self.broker_number("deleted.topic.retention.ms");
-        // Another broker would delete the tiered segments and the offsets of groups.
-        let is_wanted = retention_ms > 0
-            && self.image.brokers.values().all(|broker| broker.has_feature(KALDA_UNDELETE));
+        // Apache Kafka would delete the tiered segments and the offsets of groups.
+        let is_wanted = retention_ms > 0 && self.image.broker_below(Level::RELEASE_0_2).is_none();
         let topics = records.iter().filter_map(|record| match record {
             MetadataRecord::RemoveTopic(removal) => self.image.topics.by_id(removal.topic_id),
             _ => None,

@@ -1,9 +1,10 @@
 //! Checks that a topic may be diskless, and keeps away brokers that would serve its placeholders.
 
-use kalda_metadata::{ConfigMap, DISKLESS_ENABLE, KALDA_VERSION};
+use kalda_metadata::{ConfigMap, DISKLESS_ENABLE, Level};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::broker_registration::BrokerRegistrationRequest;
 
+use crate::registration::features;
 use crate::tiered_topics::{is_true, refuse};
 use crate::{Controller, Refusal};
 
@@ -28,18 +29,18 @@ impl Controller<'_> {
         match self.image.brokers.values().find(|broker| !broker.has_object_store()) {
             None => Ok(()),
             Some(broker) => refuse(format!(
-                "{DISKLESS_ENABLE} needs an object store on every broker, and broker {} has none for it. Run this release of Kalda there, with remote.log.storage.system.enable=true and rsm.config.storage.url.",
+                "{DISKLESS_ENABLE} needs an object store on every broker, and broker {} has none for it. Run Kalda there, with remote.log.storage.system.enable=true and rsm.config.storage.url.",
                 broker.id
             )),
         }
     }
 
-    /// Apache Kafka and earlier releases would send placeholders to consumers.
+    /// Apache Kafka would send placeholders to consumers.
     pub(crate) fn check_knows_placeholders(
         &self,
         request: &BrokerRegistrationRequest,
     ) -> Result<(), Refusal> {
-        if request.features.iter().any(|feature| feature.name == KALDA_VERSION) {
+        if Level::of(&features(request)).is_kalda() {
             return Ok(());
         }
         match self.image.topics_with(DISKLESS_ENABLE).find(|(_, value)| is_true(value)) {

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use kalda_metadata::config::{MIN_INSYNC_REPLICAS, MinInsyncReplicas, topic_key};
-use kalda_metadata::{ConfigResource, Delta, KALDA_HEEDS_ELR, PartitionRegistration, TopicImage};
+use kalda_metadata::{ConfigResource, Delta, PartitionRegistration, TopicImage};
 use kalda_model::{BrokerId, DirectoryId};
 use kalda_protocol::stored::metadata::MetadataRecord;
 
@@ -150,7 +150,7 @@ impl Controller<'_> {
         let mut brokers = partition.replicas.iter().filter_map(|id| self.image.brokers.get(id));
         let rules = Rules {
             elr_enabled: self.elr_enabled(),
-            is_elr_heeded: brokers.all(|broker| broker.has_feature(KALDA_HEEDS_ELR)),
+            is_elr_heeded: brokers.all(|broker| broker.level().is_kalda()),
             metadata_version: self.image.metadata_version(),
             min_insync: rules.min_insync,
             may_lead: &|id| may_lead(id) && self.can_use(id, rules.storage),

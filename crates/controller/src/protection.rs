@@ -3,7 +3,7 @@
 
 use kalda_extensions::settings::DELETION_PROTECTION;
 use kalda_metadata::config::{ConfigSources, topic_key};
-use kalda_metadata::{ConfigMap, ConfigResource, ConfigsImage, KALDA_PROTECTION, ResourceType};
+use kalda_metadata::{ConfigMap, ConfigResource, ConfigsImage, Level, ResourceType};
 use kalda_model::BrokerId;
 use kalda_protocol::ErrorCode;
 
@@ -45,9 +45,9 @@ impl Controller<'_> {
             return Retention::of(&sources, old).check(topic, &Retention::of(&sources, Some(new)));
         }
         let is_wanted = new.get(DELETION_PROTECTION).is_some_and(|value| is_true(value));
-        match self.image.node_without(KALDA_PROTECTION, self.node).filter(|_| is_wanted) {
+        match self.image.node_below(Level::RELEASE_0_2, self.node).filter(|_| is_wanted) {
             Some(id) => refuse(format!(
-                "{DELETION_PROTECTION} needs this release of Kalda on all nodes, also on node {id}. If it is gone, unregister it."
+                "{DELETION_PROTECTION} needs Kalda on all nodes, also on node {id}. If it is gone, unregister it."
             )),
             None => Ok(()),
         }

@@ -1,7 +1,7 @@
 //! Refuses the settings of a share group that could not work.
 
 use kalda_extensions::state::queue::{ORDER_BY_KEY, PAUSES, Pauses};
-use kalda_metadata::KALDA_QUEUES;
+use kalda_metadata::Level;
 use kalda_protocol::ErrorCode;
 
 use crate::tiered_topics::is_true;
@@ -16,17 +16,9 @@ impl Controller<'_> {
             ORDER_BY_KEY => is_true(value),
             _ => false,
         };
-        match self
-            .image
-            .brokers
-            .values()
-            .find(|broker| is_wanted && !broker.has_feature(KALDA_QUEUES))
-        {
-            Some(broker) => Err(refusal(format!(
-                "it needs this release of Kalda on all brokers, also on broker {}",
-                broker.id
-            ))),
-            None => Ok(()),
+        if is_wanted && let Some(id) = self.image.broker_below(Level::RELEASE_0_2) {
+            return Err(refusal(format!("it needs Kalda on all brokers, also on broker {id}")));
         }
+        Ok(())
     }
 }

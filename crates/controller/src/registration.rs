@@ -342,13 +342,13 @@ fn check_release(request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
         return Ok(());
     }
     let text = format!(
-        "Broker {} runs Kalda 0.1.0, which cannot join this cluster. Upgrade it.",
+        "Broker {} runs Kalda 0.1, which cannot join this cluster. Upgrade it.",
         request.broker_id
     );
     Err(Refusal::new(ErrorCode::UnsupportedVersion, text))
 }
 
-fn features(request: &BrokerRegistrationRequest) -> Vec<SupportedFeature> {
+pub(crate) fn features(request: &BrokerRegistrationRequest) -> Vec<SupportedFeature> {
     let features = request.features.iter().map(|feature| SupportedFeature {
         name: feature.name.clone(),
         min: feature.min_supported_version,

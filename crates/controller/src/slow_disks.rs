@@ -38,7 +38,7 @@ pub fn is_far_slower(sustained_ms: i64, peak_ms: i64) -> bool {
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(crate) struct DiskTimes {
     peak_ms: BTreeMap<DiskId, i64>,
-    /// Brokers that measure nothing: Apache Kafka and earlier releases. As leaders, they would keep waiting for a slow
+    /// Brokers that measure nothing: those of Apache Kafka. As leaders, they would keep waiting for a slow
     /// replica.
     unaware: BTreeSet<BrokerId>,
     /// Since when the reports of a disk have contradicted its state in the metadata.

@@ -3,7 +3,7 @@
 //! As their leader it could not serve the clients. As a mere member it could become the last one, and then no
 //! other replica would be eligible.
 
-use kalda_metadata::{ConfigMap, ConfigResource, DISKLESS_ENABLE, KALDA_VERSION, TopicImage};
+use kalda_metadata::{ConfigMap, ConfigResource, DISKLESS_ENABLE, TopicImage};
 use kalda_model::BrokerId;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::stored::metadata::MetadataRecord;
@@ -44,7 +44,7 @@ impl Controller<'_> {
                 .image
                 .brokers
                 .get(&id)
-                .is_none_or(|it| it.has_object_store() || !it.has_feature(KALDA_VERSION))
+                .is_none_or(|it| it.has_object_store() || !it.level().is_kalda())
     }
 
     /// Refuses `new` settings for the topic `name` that one of its replicas could not serve.

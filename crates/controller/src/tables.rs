@@ -2,7 +2,7 @@
 
 use kalda_extensions::tables::{ENVELOPE, MODE, Mode, Name, ROWS, TABLE};
 use kalda_filter::Filter;
-use kalda_metadata::{ConfigMap, KALDA_TABLES, VIEW_FILTER};
+use kalda_metadata::{ConfigMap, VIEW_FILTER};
 
 use crate::tiered_topics::refuse;
 use crate::{Controller, Refusal};
@@ -41,9 +41,9 @@ impl Controller<'_> {
         if topic.starts_with("__") {
             return refuse("An internal topic cannot be written to a table.");
         }
-        if let Some(broker) = self.image.brokers.values().find(|it| !it.has_feature(KALDA_TABLES)) {
+        if let Some(broker) = self.image.brokers.values().find(|it| !it.can_write_tables()) {
             return refuse(format!(
-                "{MODE} needs a store for tables on every broker, and broker {} has none. Run this release of Kalda there, with iceberg.store.url.",
+                "{MODE} needs a store for tables on every broker, and broker {} has none. Run Kalda there, with iceberg.store.url.",
                 broker.id
             ));
         }

@@ -4,9 +4,7 @@ use kalda_extensions::conflicts::{Feature, VIEW_IS_FIXED};
 use kalda_extensions::settings::applies_to_views;
 use kalda_filter::Filter;
 use kalda_metadata::config::topic_key;
-use kalda_metadata::{
-    ConfigMap, ConfigResource, KALDA_VIEW_SCHEMAS, TopicImage, VIEW_FILTER, VIEW_SOURCE,
-};
+use kalda_metadata::{ConfigMap, ConfigResource, Level, TopicImage, VIEW_FILTER, VIEW_SOURCE};
 use kalda_model::{AliasTag, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::CreatableTopic;
@@ -21,7 +19,7 @@ impl Controller<'_> {
         topic: &CreatableTopic,
         settings: &ConfigMap,
     ) -> Result<Option<&TopicImage>, Refusal> {
-        self.check_filter(settings)?;
+        check_filter(settings)?;
         let Some(name) = settings.get(VIEW_SOURCE) else { return Ok(None) };
         let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidConfig, text));
         let Some(source) = self.image.topics.by_name(name) else {
@@ -33,11 +31,8 @@ impl Controller<'_> {
         if name.starts_with("__") || topic.name.starts_with("__") {
             return invalid("An internal topic can neither be a view nor have one.".to_owned());
         }
-        if let Some(broker) = self.image.brokers.values().find(|broker| !broker.knows_views()) {
-            return invalid(format!(
-                "Views need this release of Kalda, also on broker {}.",
-                broker.id
-            ));
+        if let Some(id) = self.image.broker_below(Level::RELEASE_0_2) {
+            return invalid(format!("Views need Kalda on all brokers, also on broker {id}."));
         }
         let count = source.partitions.len();
         let is_same =
@@ -117,24 +112,17 @@ impl Controller<'_> {
                 "{VIEW_FILTER} cannot be added or removed. Create another view."
             ));
         }
-        if old(VIEW_FILTER) == new.get(VIEW_FILTER) { Ok(()) } else { self.check_filter(new) }
+        if old(VIEW_FILTER) == new.get(VIEW_FILTER) { Ok(()) } else { check_filter(new) }
     }
+}
 
-    fn check_filter(&self, settings: &ConfigMap) -> Result<(), Refusal> {
-        let filter = match settings.get(VIEW_FILTER).map(|text| Filter::parse_new(text)) {
-            None => return Ok(()),
-            Some(Err(why)) => return refuse(format!("Invalid {VIEW_FILTER}: {why}.")),
-            Some(Ok(filter)) => filter,
-        };
-        if !settings.contains_key(VIEW_SOURCE) {
-            return refuse(format!("{VIEW_FILTER} needs {VIEW_SOURCE}."));
-        }
-        match self.image.brokers.values().find(|it| !it.has_feature(KALDA_VIEW_SCHEMAS)) {
-            Some(broker) if filter.needs_decoding() => refuse(format!(
-                "This {VIEW_FILTER} needs this release of Kalda, also on broker {}, which could show records that the filter hides.",
-                broker.id
-            )),
-            _ => Ok(()),
-        }
+fn check_filter(settings: &ConfigMap) -> Result<(), Refusal> {
+    let Some(text) = settings.get(VIEW_FILTER) else { return Ok(()) };
+    if let Err(why) = Filter::parse_new(text) {
+        return refuse(format!("Invalid {VIEW_FILTER}: {why}."));
     }
+    if !settings.contains_key(VIEW_SOURCE) {
+        return refuse(format!("{VIEW_FILTER} needs {VIEW_SOURCE}."));
+    }
+    Ok(())
 }

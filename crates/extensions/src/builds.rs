@@ -15,7 +15,7 @@ const FEATURE_PREFIX: &str = "kalda.build.";
 
 static COMMIT: OnceLock<&str> = OnceLock::new();
 
-/// The build of each registered node by its id. Apache Kafka and Kalda 0.1.0 have none.
+/// The build of each registered node by its id. Apache Kafka has none.
 pub type Builds = BTreeMap<i32, Option<Build>>;
 
 /// A build of Kalda.
@@ -66,7 +66,7 @@ impl fmt::Display for Build {
 /// What to call the build of a node.
 #[must_use]
 pub fn name(build: Option<&Build>) -> String {
-    build.map_or("0.1.0 or Apache Kafka".to_owned(), Build::to_string)
+    build.map_or("Apache Kafka".to_owned(), Build::to_string)
 }
 
 /// One text for each build, with the nodes that run it.
@@ -92,10 +92,7 @@ mod tests {
             "kalda.build.0.2.0+",
         ];
         let builds = (1..).zip(features.map(Build::of_feature)).collect();
-        assert_eq!(
-            summary(&builds),
-            ["0.1.0 or Apache Kafka on 2", "0.1.1 (abc) on 1, 3", "0.2.0 on 4"]
-        );
+        assert_eq!(summary(&builds), ["Apache Kafka on 2", "0.1.1 (abc) on 1, 3", "0.2.0 on 4"]);
         assert_eq!(Build::of_feature(&Build::current().feature()), Some(Build::current()));
     }
 }

@@ -5,7 +5,7 @@ use kalda_records::RecordView;
 use kalda_schemas::{Catalog, Side};
 
 use crate::query::Purpose;
-use crate::term::{Term, Test, Text};
+use crate::term::{Term, Test};
 use crate::{NoSchema, Query, words};
 
 /// The longest filter, in bytes.
@@ -19,8 +19,6 @@ pub struct Filter {
     query: Query,
     /// Whether it has [`ELSE_TOMBSTONE`].
     has_tombstones: bool,
-    /// Whether a term has a space beside its operator.
-    has_spaces: bool,
     /// See [`Filter::starting_at`].
     pub(crate) start: Offset,
 }
@@ -48,12 +46,11 @@ impl Filter {
         }
         let mut words = words(text)?;
         let has_tombstones = words.extract_if(.., |word| word.text == ELSE_TOMBSTONE).count() > 0;
-        let (count, query) = (words.len(), Query::of_words(words, purpose)?);
+        let query = Query::of_words(words, purpose)?;
         if query.is_empty() {
             return Err("it has no term".to_owned());
         }
-        let has_spaces = query.terms.len() < count;
-        Ok(Self { query, has_tombstones, has_spaces, start: Offset::ZERO })
+        Ok(Self { query, has_tombstones, start: Offset::ZERO })
     }
 
     /// Whether a key's new value can be hidden, so that its old value looks current.
@@ -62,17 +59,6 @@ impl Filter {
         let can_change =
             |term: &Term| term.side() == Some(Side::Value) || matches!(term.test, Test::Header(..));
         !self.has_tombstones && self.query.terms.iter().any(can_change)
-    }
-
-    /// Whether a broker that does not decode records would show too much, or could not parse the filter.
-    #[must_use]
-    pub fn needs_decoding(&self) -> bool {
-        let needs = |term: &Term| match &term.test {
-            Test::Header(..) | Test::Since(_) | Test::Text(Side::Key, Text::Any) => false,
-            Test::Text(Side::Key, Text::Equals(_) | Text::Begins(_)) => term.is_excluded,
-            Test::Text(..) | Test::Json(..) => true,
-        };
-        self.has_spaces || self.query.terms.iter().any(needs)
     }
 
     /// Whether a view shows this record.
@@ -199,15 +185,6 @@ mod tests {
         {
             assert!(shows(filter, Some(value)), "{filter}");
             assert!(Filter::parse_new(filter).unwrap_err().contains("is unclear"), "{filter}");
-        }
-    }
-
-    #[test]
-    fn a_filter_says_whether_all_brokers_must_decode() {
-        let needs = |filter| Filter::parse(filter).unwrap().needs_decoding();
-        assert!(!needs("key key=a key^=a -header:a=b time<5 else=tombstone"));
-        for filter in ["-key=a", "key~a", "key.a=1", "$.a=1", "value=a", "header:a = b"] {
-            assert!(needs(filter), "{filter}");
         }
     }
 

@@ -18,7 +18,7 @@ use crate::alterations::{SHAPES, Shapes};
 use crate::catalog::directory;
 use crate::commit::Change;
 use crate::convert::{Converter, Own};
-use crate::deletes::{DeleteFiles, Deletes};
+use crate::deletes::Deletes;
 use crate::grace::Grace;
 use crate::index::{Index, Scratch};
 use crate::late::{FORGOTTEN, Forgotten, Late};
@@ -69,8 +69,6 @@ pub struct Wish {
     pub locations: Vec<String>,
     /// Whether it is a view that can hide the new value of a key.
     pub hides_updates: bool,
-    /// What all brokers can read.
-    pub delete_files: DeleteFiles,
 }
 
 /// The outcome of a turn.
@@ -318,9 +316,8 @@ impl Writer {
         // A backlog would soon delete the copied rows.
         let is_settled = wish.settings.rows == tables::Rows::Latest && progress.lag == 0;
         let may_have_more = progress.rows > 0 || is_first || reached.has_deleted_rows;
-        reached.has_deleted_rows = is_settled
-            && may_have_more
-            && !table.thin(index, wish.delete_files, &self.memory).await?;
+        reached.has_deleted_rows =
+            is_settled && may_have_more && !table.thin(index, &self.memory).await?;
         if is_due {
             reached.expire(table, &wish.settings, now_ms).await?;
         }
@@ -403,9 +400,7 @@ impl Writer {
                 let unread =
                     Unread::find(&self.uncommitted, logs, &rows.positions, &mut converter).await?;
                 let tombstones = (&unread, &mut converter.late.forgotten);
-                table
-                    .replace(index, converter.keys, rows.files, tombstones, wish.delete_files)
-                    .await?
+                table.replace(index, converter.keys, rows.files, tombstones).await?
             }
             false => Change { added: rows.files, ..Change::default() },
         };

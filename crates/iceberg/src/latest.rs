@@ -9,7 +9,6 @@ use kalda_schemas::Defaults;
 
 use crate::Result;
 use crate::commit::Change;
-use crate::deletes::DeleteFiles;
 use crate::files::Row;
 use crate::files::positions::RowsByFile;
 use crate::index::{Hit, Index};
@@ -174,7 +173,6 @@ impl Table<'_> {
         mut keys: Keys,
         new: Vec<DataFile>,
         (unread, forgotten): (&Unread, &mut Forgotten),
-        known: DeleteFiles,
     ) -> Result<Change> {
         let is_tombstone = |row: Row<'_>| row.is_tombstone && row.key.is_some();
         let defaults = std::mem::take(&mut keys.defaults);
@@ -207,7 +205,7 @@ impl Table<'_> {
                 }
             }
         }
-        self.hide(index, rows, known, &mut change).await?;
+        self.hide(index, rows, &mut change).await?;
         for file in new {
             let mut new = self.load_rows(file).await?;
             let dropped = new.search(self, |_, row| keys.drops(row) || is_spent(row))?;

@@ -37,7 +37,6 @@ mod warehouse;
 
 pub use append::{OpenTransaction, Progress, Wish, Writer};
 pub use catalog::{Access, Login, RestCatalog, serve};
-pub use deletes::DeleteFiles;
 pub use erase::Erasure;
 pub use files::Row;
 pub use lookup::NO_SCHEMA;

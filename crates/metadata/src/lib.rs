@@ -35,13 +35,8 @@ pub use delta::{Changes, Delta, ReplayError, TopicChange};
 pub use image::Image;
 pub use loader::MetadataLoader;
 pub use releases::{
-    KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_HEEDS_ELR,
-    KALDA_LARGE_TABLES, KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_TOPIC_RULES,
-    KALDA_VERSION, is_unsupported_release,
-};
-pub use releases::{
-    KALDA_CHANGES, KALDA_PROTECTION, KALDA_QUEUES, KALDA_REPLICAS_MAX, KALDA_UNDELETE,
-    KALDA_VIEW_SCHEMAS, REPLICAS_PER_LEVEL,
+    BROKER_RELEASE, CONTROLLER_RELEASE, FeatureRange, KALDA_OBJECT_STORE, KALDA_REPLICAS_MAX,
+    KALDA_TABLES, Level, REPLICAS_PER_LEVEL, is_unsupported_release,
 };
 pub use topics::{DISKLESS_ENABLE, PartitionRegistration, TopicImage, TopicsImage};
 pub use views::{VIEW_FILTER, VIEW_SOURCE, View};

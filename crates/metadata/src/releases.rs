@@ -1,113 +1,177 @@
-//! What the registered brokers can read. Coordinators write records in a form that every one of them
-//! understands, because each can become the next coordinator. The decision is in
-//! `docs/decisions/0029-records-that-every-broker-can-read.md`.
+//! What the registered nodes can do. Coordinators write records in a form that every broker understands, because each
+//! can become the next coordinator. The decision is in `docs/decisions/0029-records-that-every-broker-can-read.md`.
 
 use kalda_model::BrokerId;
 
-use crate::{BrokerRegistration, Image, SupportedFeature};
+use crate::{BrokerRegistration, ControllerRegistration, Image, SupportedFeature};
 
-/// A feature in the registration of a broker that knows views and placeholders. Kalda's own features are
-/// never finalized, so Apache Kafka ignores them.
-pub const KALDA_VERSION: &str = "kalda.version";
-/// A feature in the registration of such a broker if it has an object store.
+/// The feature whose highest level is a node's [`Level`]. Kalda's own features are never finalized, so Apache Kafka
+/// ignores them.
+const KALDA_VERSION: &str = "kalda.version";
+/// A feature of a broker that has an object store.
 pub const KALDA_OBJECT_STORE: &str = "kalda.object.store";
-/// A feature of a broker that takes part in the handover of a log when its leader changes on purpose.
-pub const KALDA_HANDOVER: &str = "kalda.handover";
-/// A feature of a broker that, as a leader, commits nothing while the partition has eligible leader replicas.
-pub const KALDA_HEEDS_ELR: &str = "kalda.heeds.elr";
-/// A feature of a broker that knows the producer ids of batches that were sent to an alias.
-pub const KALDA_ALIAS_PRODUCERS: &str = "kalda.alias.producers";
-/// A feature of a broker that uses only the files and addresses that its operator allows.
-pub const KALDA_ALLOWED_LOCATIONS: &str = "kalda.allowed.locations";
+/// A feature of a broker that has a store for Iceberg tables.
+pub const KALDA_TABLES: &str = "kalda.tables";
 /// A feature whose highest level says for how many replicas a broker has memory.
 pub const KALDA_REPLICAS_MAX: &str = "kalda.replicas.max";
 /// The unit of that level.
 pub const REPLICAS_PER_LEVEL: usize = 1024;
-/// A feature of a broker that can write Iceberg tables.
-pub const KALDA_TABLES: &str = "kalda.tables";
-/// A feature of every broker from 0.1.1 on. Nodes of 0.1.1 need it on all brokers for today's columns of tables.
-pub const KALDA_TABLE_COLUMNS: &str = "kalda.table.columns";
-/// A feature of a broker that reads shared delete files of tables, and removes old rows of deleted topics' tables.
-pub const KALDA_LARGE_TABLES: &str = "kalda.large.tables";
-/// A feature of a broker whose views decode keys and values, and show no record that they cannot test.
-pub const KALDA_VIEW_SCHEMAS: &str = "kalda.view.schemas";
-/// A feature of a broker or a controller that records changes for `kalda changes`.
-pub const KALDA_CHANGES: &str = "kalda.changes";
-/// A feature of a broker or a controller that enforces `deletion.protection`.
-pub const KALDA_PROTECTION: &str = "kalda.protection";
-/// A feature of a broker that keeps the logs of deleted topics.
-pub const KALDA_UNDELETE: &str = "kalda.undelete";
-/// A feature of a broker that stores the failed records and the pauses of share groups, and orders their records by key.
-pub const KALDA_QUEUES: &str = "kalda.queues";
-/// A feature of a controller that enforces the rules for topics.
-/// Level 2 also enforces the rules for suffixes.
-pub const KALDA_TOPIC_RULES: &str = "kalda.topic.rules";
 
+/// Brokers of 0.1.0 lack this feature.
+const ALLOWED_LOCATIONS: &str = "kalda.allowed.locations";
+/// Brokers and controllers of 0.1 lack this feature.
+const PROTECTION: &str = "kalda.protection";
 /// The highest `metadata.version` of the first release of Kalda: that of Kafka 4.1.
 const FIRST_METADATA_VERSION: i16 = 27;
 
-/// Whether a broker with these features runs Kalda 0.1.0, which cannot share a cluster with this release.
+/// The name of a feature, with its lowest and its highest level.
+pub type FeatureRange = (&'static str, i16, i16);
+
+/// What a broker registers about its release. Nodes of 0.2 do not read the level, and look for each of the others.
+pub const BROKER_RELEASE: [FeatureRange; 12] = [
+    (KALDA_VERSION, 0, Level::CURRENT.0),
+    (ALLOWED_LOCATIONS, 0, 1),
+    (PROTECTION, 0, 1),
+    ("kalda.alias.producers", 0, 1),
+    ("kalda.changes", 0, 1),
+    ("kalda.handover", 0, 1),
+    ("kalda.heeds.elr", 0, 1),
+    ("kalda.large.tables", 0, 1),
+    ("kalda.queues", 0, 1),
+    ("kalda.table.columns", 0, 1),
+    ("kalda.undelete", 0, 1),
+    ("kalda.view.schemas", 0, 1),
+];
+
+/// The same for a controller.
+pub const CONTROLLER_RELEASE: [FeatureRange; 4] = [
+    (KALDA_VERSION, 0, Level::CURRENT.0),
+    (PROTECTION, 0, 1),
+    ("kalda.changes", 0, 1),
+    ("kalda.topic.rules", 0, 2),
+];
+
+/// What a node can do beyond Apache Kafka. Each level includes the lower ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Level(i16);
+
+impl Level {
+    /// Apache Kafka.
+    pub const KAFKA: Self = Self(0);
+    /// Release 0.2. A stopped broker of 0.1 has this level too, because it can return only after an upgrade.
+    pub const RELEASE_0_2: Self = Self(1);
+    /// Release 0.3.
+    pub const RELEASE_0_3: Self = Self(2);
+    /// The level of this build.
+    pub const CURRENT: Self = Self::RELEASE_0_3;
+
+    /// The level of a node that has registered these features.
+    #[must_use]
+    pub fn of(features: &[SupportedFeature]) -> Self {
+        match highest(features, KALDA_VERSION) {
+            Some(level) => Self(level),
+            // A controller of 0.2 registers no level.
+            None if highest(features, PROTECTION).is_some() => Self::RELEASE_0_2,
+            None => Self::KAFKA,
+        }
+    }
+
+    /// Whether the node runs any release of Kalda.
+    #[must_use]
+    pub fn is_kalda(self) -> bool {
+        self > Self::KAFKA
+    }
+}
+
+/// Whether a broker with these features runs Kalda 0.1, which cannot share a cluster with this release.
 #[must_use]
 pub fn is_unsupported_release(features: &[SupportedFeature]) -> bool {
-    let max = |name: &str| features.iter().find(|it| it.name == name).map(|it| it.max);
+    let max = |name| highest(features, name);
     // Its first build has no feature of its own. Unlike Kafka 4.1, it lacks `share.version`.
-    let is_first =
+    let is_first_build =
         max("metadata.version") == Some(FIRST_METADATA_VERSION) && max("share.version").is_none();
-    is_first || max(KALDA_VERSION).is_some() && max(KALDA_TABLE_COLUMNS).is_none()
+    is_first_build || Level::of(features) == Level::RELEASE_0_2 && max(PROTECTION).is_none()
 }
 
 impl Image {
-    /// The unfenced brokers that have registered with Kalda 0.1.0.
+    /// The unfenced brokers that have registered with Kalda 0.1.
     pub fn unsupported_brokers(&self) -> impl Iterator<Item = BrokerId> {
         let unfenced = self.brokers.values().filter(|it| !it.fenced);
         unfenced.filter(|it| is_unsupported_release(&it.features)).map(|it| it.id)
     }
 
-    /// A registered broker, or a controller other than `own`, that lacks this feature.
+    /// A registered broker with a lower level. A broker that is down counts, because it may return.
     #[must_use]
-    pub fn node_without(&self, feature: &str, own: BrokerId) -> Option<BrokerId> {
-        let brokers = self.brokers.values().map(|node| (node.id, &node.features));
-        let others = self.controllers.values().filter(|node| node.id != own);
-        let mut nodes = brokers.chain(others.map(|node| (node.id, &node.features)));
-        nodes.find(|(_, all)| all.iter().all(|one| one.name != feature)).map(|(id, _)| id)
+    pub fn broker_below(&self, level: Level) -> Option<BrokerId> {
+        self.brokers.values().find(|broker| broker.level() < level).map(|broker| broker.id)
+    }
+
+    /// A registered controller other than `own` with a lower level.
+    #[must_use]
+    pub fn controller_below(&self, level: Level, own: BrokerId) -> Option<BrokerId> {
+        let mut others = self.controllers.values().filter(|controller| controller.id != own);
+        others.find(|controller| controller.level() < level).map(|controller| controller.id)
+    }
+
+    /// A registered broker, or a controller other than `own`, with a lower level.
+    #[must_use]
+    pub fn node_below(&self, level: Level, own: BrokerId) -> Option<BrokerId> {
+        self.broker_below(level).or_else(|| self.controller_below(level, own))
     }
 
     /// Whether `node` and all running brokers are known to be Kalda's. A node of Apache Kafka may pause for
     /// seconds to collect garbage, and its operator has chosen the timeouts for that.
     #[must_use]
     pub fn is_kalda_among_kalda(&self, node: BrokerId) -> bool {
-        let mut features = self.controllers.get(&node).into_iter().flat_map(|it| &it.features);
-        let is_known = self.brokers.get(&node).is_some_and(|it| it.knows_views())
-            || features.any(|it| it.name == KALDA_TOPIC_RULES);
-        is_known && self.brokers.values().all(|it| it.fenced || it.knows_views())
+        let is_known = self.brokers.get(&node).is_some_and(|it| it.level().is_kalda())
+            || self.controllers.get(&node).is_some_and(|it| it.level().is_kalda());
+        is_known && self.brokers.values().all(|it| it.fenced || it.level().is_kalda())
+    }
+}
+
+impl ControllerRegistration {
+    /// What its release can do.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        Level::of(&self.features)
     }
 }
 
 impl BrokerRegistration {
-    /// Whether it has registered this feature.
+    /// What its release can do.
     #[must_use]
-    pub fn has_feature(&self, name: &str) -> bool {
-        self.features.iter().any(|feature| feature.name == name)
+    pub fn level(&self) -> Level {
+        Level::of(&self.features)
     }
 
     /// For how many replicas it has memory. Apache Kafka does not say.
     #[must_use]
     pub fn replicas_max(&self) -> Option<usize> {
-        let feature = self.features.iter().find(|feature| feature.name == KALDA_REPLICAS_MAX)?;
-        Some(usize::try_from(feature.max).ok()? * REPLICAS_PER_LEVEL)
-    }
-
-    /// Whether it serves the source of a view.
-    #[must_use]
-    pub fn knows_views(&self) -> bool {
-        self.has_feature(KALDA_VERSION)
+        let levels = highest(&self.features, KALDA_REPLICAS_MAX)?;
+        Some(usize::try_from(levels).ok()? * REPLICAS_PER_LEVEL)
     }
 
     /// Whether it can serve diskless topics.
     #[must_use]
     pub fn has_object_store(&self) -> bool {
-        self.has_feature(KALDA_OBJECT_STORE)
+        highest(&self.features, KALDA_OBJECT_STORE).is_some()
     }
+
+    /// Whether it can write Iceberg tables.
+    #[must_use]
+    pub fn can_write_tables(&self) -> bool {
+        highest(&self.features, KALDA_TABLES).is_some()
+    }
+
+    /// Whether it used only the files and addresses that its operator allows. Apache Kafka and Kalda 0.1.0 use any.
+    #[must_use]
+    pub fn checks_locations(&self) -> bool {
+        self.level() > Level::RELEASE_0_2 || highest(&self.features, ALLOWED_LOCATIONS).is_some()
+    }
+}
+
+fn highest(features: &[SupportedFeature], name: &str) -> Option<i16> {
+    features.iter().find(|feature| feature.name == name).map(|feature| feature.max)
 }
 
 #[cfg(test)]
@@ -118,10 +182,23 @@ mod tests {
 
     use super::*;
 
+    const KAFKA_4_4: [FeatureRange; 2] = [("metadata.version", 7, 33), ("share.version", 0, 2)];
+
+    fn features(parts: &[&[FeatureRange]]) -> Vec<SupportedFeature> {
+        let feature =
+            |(name, min, max): FeatureRange| SupportedFeature { name: name.to_owned(), min, max };
+        parts.concat().into_iter().map(feature).collect()
+    }
+
     #[test]
     fn a_running_broker_of_kafka_counts_for_all_nodes() {
         let broker = |(broker_id, name, fenced): (i32, &str, bool)| {
-            let features = vec![BrokerFeature { name: name.to_owned(), ..Default::default() }];
+            let feature = BrokerFeature {
+                name: name.to_owned(),
+                max_supported_version: 1,
+                ..Default::default()
+            };
+            let features = vec![feature];
             let record = RegisterBrokerRecord { broker_id, features, fenced, ..Default::default() };
             (BrokerId(broker_id), Arc::new(BrokerRegistration::from(&record)))
         };
@@ -129,31 +206,38 @@ mod tests {
             let brokers = [(1, KALDA_VERSION, false), (2, "share.version", is_fenced)].map(broker);
             let image = Image { brokers: Arc::new(brokers.into()), ..Image::default() };
             assert_eq!([1, 2, 3].map(|id| image.is_kalda_among_kalda(BrokerId(id))), expected);
+            assert_eq!(image.broker_below(Level::RELEASE_0_2), Some(BrokerId(2)));
+            assert_eq!(image.broker_below(Level::RELEASE_0_3), Some(BrokerId(1)));
         }
     }
 
-    /// The features in the registrations of these releases.
     #[test]
-    fn release_0_1_0_is_known_by_its_features() {
-        let with = |features: &[(&str, i16)]| {
-            let feature = |&(name, max): &(&str, i16)| SupportedFeature {
-                name: name.to_owned(),
-                min: 0,
-                max,
-            };
-            is_unsupported_release(&Vec::from_iter(features.iter().map(feature)))
+    fn each_release_is_known_by_its_features() {
+        let known = |parts: &[&[FeatureRange]]| {
+            let features = features(parts);
+            (!is_unsupported_release(&features)).then(|| Level::of(&features))
         };
-        let newest = [
-            ("metadata.version", 33),
-            ("share.version", 2),
-            (KALDA_VERSION, 1),
-            (KALDA_TABLE_COLUMNS, 1),
-        ];
-        assert!(with(&[("metadata.version", 27)]), "the first build");
-        assert!(with(&newest[..3]), "the last build");
-        assert!(!with(&newest), "0.1.1");
-        assert!(!with(&newest[..2]), "Kafka 4.4");
-        assert!(!with(&[("metadata.version", 27), ("share.version", 1)]), "Kafka 4.1");
-        assert!(!with(&[("metadata.version", 25)]), "Kafka 4.0");
+        let version = [(KALDA_VERSION, 0, 1)];
+        assert_eq!(known(&[&[("metadata.version", 7, 27)]]), None, "the first build");
+        assert_eq!(known(&[&KAFKA_4_4, &version]), None, "0.1.0");
+        assert_eq!(known(&[&KAFKA_4_4, &version, &[(ALLOWED_LOCATIONS, 0, 1)]]), None, "0.1.1");
+        assert_eq!(known(&[&KAFKA_4_4, &version, &BROKER_RELEASE[1..]]), Some(Level::RELEASE_0_2));
+        assert_eq!(known(&[&KAFKA_4_4, &BROKER_RELEASE]), Some(Level::CURRENT));
+        assert_eq!(known(&[&KAFKA_4_4, &[(KALDA_VERSION, 0, 9)]]), Some(Level(9)), "a later one");
+        for kafka in [
+            &KAFKA_4_4[..],
+            &[("metadata.version", 7, 27), ("share.version", 0, 1)],
+            &[("metadata.version", 7, 25)],
+        ] {
+            assert_eq!(known(&[kafka]), Some(Level::KAFKA), "{kafka:?}");
+        }
+    }
+
+    #[test]
+    fn a_controller_of_0_2_has_a_level_without_registering_one() {
+        let level = |own: &[FeatureRange]| Level::of(&features(&[&KAFKA_4_4, own]));
+        assert_eq!(level(&[("kalda.topic.rules", 0, 2)]), Level::KAFKA, "0.1.1");
+        assert_eq!(level(&CONTROLLER_RELEASE[1..]), Level::RELEASE_0_2);
+        assert_eq!(level(&CONTROLLER_RELEASE), Level::CURRENT);
     }
 }

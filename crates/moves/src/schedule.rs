@@ -48,19 +48,11 @@ pub async fn wait(admin: &Admin, awaited: Awaited) -> Result<()> {
     loop {
         let mut all = Vec::new();
         for node in admin.nodes().await? {
-            let state = query::ask::<(Schedule, i64)>(admin, node.id, Query::Schedule).await?;
-            // A broker of an earlier release says nothing about its metadata.
-            let state = match state {
-                Some((schedule, end)) => Some((schedule, Some(end))),
-                None => query::ask(admin, node.id, Query::Facts)
-                    .await?
-                    .map(|facts: Facts| (facts.schedule, None)),
-            };
-            all.extend(state);
+            all.extend(query::ask::<(Schedule, i64)>(admin, node.id, Query::Schedule).await?);
         }
         // The broker that has passed the settings on has applied them.
-        let newest = *newest.get_or_insert(all.iter().filter_map(|(_, end)| *end).max());
-        let is_behind = all.iter().any(|(_, end)| end.is_some() && *end < newest);
+        let newest = *newest.get_or_insert(all.iter().map(|(_, end)| *end).max());
+        let is_behind = all.iter().any(|(_, end)| Some(*end) < newest);
         let has_result = all.iter().any(|(schedule, _)| {
             schedule.error.is_some() || schedule.newest.is_some() && !schedule.is_running
         });

@@ -114,7 +114,7 @@ impl Admin {
     }
 
     /// Where a share group continues. Unlike [`Self::list_share_group_offsets`], it also has the start offset
-    /// of a group that has acknowledged nothing yet, if the broker is Kalda 0.1.1 or later.
+    /// of a group that has acknowledged nothing yet, if the broker runs Kalda.
     ///
     /// # Errors
     /// As [`Self::describe_share_group`].
@@ -128,7 +128,7 @@ impl Admin {
     }
 
     /// As [`Self::list_share_group_starts`], with what the group has done beyond each start. That is empty unless all
-    /// brokers are Kalda 0.2 or later.
+    /// brokers run Kalda.
     ///
     /// # Errors
     /// As [`Self::describe_share_group`].
@@ -196,7 +196,7 @@ impl Admin {
         self.alter_share_group_progress(group, &plain.collect()).await
     }
 
-    /// The same, with what [`Self::list_share_group_progress`] has returned. Older brokers store only the offsets.
+    /// The same, with what [`Self::list_share_group_progress`] has returned. Apache Kafka stores only the offsets.
     ///
     /// # Errors
     /// As [`Self::alter_share_group_offsets`].

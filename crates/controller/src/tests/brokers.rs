@@ -419,12 +419,12 @@ fn a_broker_that_stops_fetching_metadata_is_reported_before_its_heartbeat_is_lat
 }
 
 #[test]
-fn a_broker_of_release_0_1_0_cannot_register() {
+fn a_broker_of_release_0_1_cannot_register() {
     let mut cluster = Cluster::with_brokers(1);
-    cluster.own_features.push((kalda_metadata::KALDA_VERSION, 0, 1));
+    cluster.own_features = vec![("kalda.version", 0, 1), ("kalda.table.columns", 0, 1)];
     let request = cluster.registration(2, Shutdown::Clean);
     assert_eq!(cluster.register(&request).error_code, ErrorCode::UnsupportedVersion.code());
-    cluster.own_features.push((kalda_metadata::KALDA_TABLE_COLUMNS, 0, 1));
+    cluster.own_features.push(("kalda.protection", 0, 1));
     let request = cluster.registration(2, Shutdown::Clean);
     assert_eq!(cluster.register(&request).error_code, 0);
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kalda_env::Rng;
-use kalda_metadata::{Delta, Image, KALDA_HEEDS_ELR, PartitionRegistration};
+use kalda_metadata::{BROKER_RELEASE, Delta, FeatureRange, Image, PartitionRegistration};
 use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, MonotonicMs, Offset, Uuid};
 use kalda_protocol::messages::alter_partition::{
     AlterPartitionRequest, BrokerState, RequestPartitionData, RequestTopicData,
@@ -50,7 +50,7 @@ pub(super) struct Cluster {
     pub(super) log: Vec<MetadataRecord>,
     pub(super) incarnations: u128,
     /// The features of Kalda with which brokers register.
-    pub(super) own_features: Vec<(&'static str, i16, i16)>,
+    pub(super) own_features: Vec<FeatureRange>,
 }
 
 impl Cluster {
@@ -80,7 +80,7 @@ impl Cluster {
 
     /// The same with brokers that heed the ELR.
     pub(super) fn with_heeding_brokers(count: i32) -> Self {
-        let mut cluster = Self { own_features: vec![(KALDA_HEEDS_ELR, 0, 1)], ..Self::new() };
+        let mut cluster = Self { own_features: BROKER_RELEASE.into(), ..Self::new() };
         (1..=count).for_each(|id| cluster.start(id, Shutdown::Clean));
         cluster
     }

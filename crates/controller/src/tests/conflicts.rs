@@ -3,11 +3,8 @@
 use std::fmt::Write as _;
 
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
-use kalda_metadata::{
-    KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_VERSION, KALDA_VIEW_SCHEMAS,
-};
+use kalda_metadata::{BROKER_RELEASE, KALDA_OBJECT_STORE, KALDA_TABLES};
 use kalda_model::{BrokerId, WallMs};
-use kalda_protocol::messages::broker_registration::Feature as BrokerFeature;
 use kalda_protocol::messages::create_partitions::ShrinkStep;
 use kalda_protocol::messages::create_topics::CreatableTopicConfig;
 use kalda_protocol::messages::incremental_alter_configs::{
@@ -20,15 +17,9 @@ use super::cluster::{Cluster, Shutdown, topic};
 fn cluster_with(feature: Feature) -> Cluster {
     let mut cluster = Cluster::new();
     cluster.static_config.insert("remote.log.storage.system.enable".into(), "true".into());
-    let mut request = cluster.registration(1, Shutdown::Clean);
-    request.features.extend(
-        [KALDA_VERSION, KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_VIEW_SCHEMAS]
-            .map(|name| BrokerFeature {
-                name: name.to_owned(),
-                min_supported_version: 0,
-                max_supported_version: 1,
-            }),
-    );
+    cluster.own_features = BROKER_RELEASE.into();
+    cluster.own_features.extend([(KALDA_OBJECT_STORE, 0, 1), (KALDA_TABLES, 0, 1)]);
+    let request = cluster.registration(1, Shutdown::Clean);
     cluster.register(&request);
     cluster.heartbeat(1, |_| {});
     assert!(cluster.image.brokers[&BrokerId(1)].has_object_store());
@@ -148,24 +139,6 @@ fn latest_rows_need_a_filter_that_shows_when_a_value_stops_matching() {
     for filter in ["-$.closed", "header:region=eu"] {
         assert!(set("view.filter", filter).unwrap().contains("Add else=tombstone"));
     }
-    assert_eq!(set("view.filter", "key^=eu"), None);
-}
-
-#[test]
-fn a_filter_that_an_older_broker_could_leak_through_is_refused() {
-    let (mut cluster, mut view) = (cluster_with(Feature::Table), topic("v", -1, 1));
-    let settings = [("view.source", "s"), ("view.filter", "-$.private=true")];
-    view.configs.extend(settings.map(|(name, value)| CreatableTopicConfig {
-        name: name.into(),
-        value: Some(value.into()),
-    }));
-    cluster.create(vec![view]);
-    cluster.own_features.extend([KALDA_VERSION, KALDA_TABLE_COLUMNS].map(|name| (name, 0, 1)));
-    let request = cluster.registration(2, Shutdown::Clean);
-    cluster.register(&request);
-    let mut set = |name, value| set(&mut cluster, "v", name, value);
-    assert_eq!(set("view.scan.max.bytes.per.second", "1048576"), None);
-    assert!(set("view.filter", "-$.secret=true").unwrap().contains("also on broker 2"));
     assert_eq!(set("view.filter", "key^=eu"), None);
 }
 

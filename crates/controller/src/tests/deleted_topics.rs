@@ -1,6 +1,6 @@
 //! What the controller remembers of a topic whose deletion is final.
 
-use kalda_metadata::KALDA_UNDELETE;
+use kalda_metadata::BROKER_RELEASE;
 use kalda_model::WallMs;
 use kalda_protocol::messages::delete_topics::{DeleteTopicsRequest, DeletedTopicStep};
 
@@ -11,7 +11,7 @@ const YEAR_MS: WallMs = WallMs(365 * 86_400_000);
 #[test]
 fn a_final_deletion_is_remembered_until_its_brokers_are_back() {
     for is_purged in [true, false] {
-        let mut cluster = Cluster { own_features: vec![(KALDA_UNDELETE, 0, 1)], ..Cluster::new() };
+        let mut cluster = Cluster { own_features: BROKER_RELEASE.into(), ..Cluster::new() };
         (1..=3).for_each(|id| cluster.start(id, Shutdown::Clean));
         cluster.create_at("t", &[&[1, 2]]);
         let topic_id = cluster.image.topics.by_name("t").unwrap().id;

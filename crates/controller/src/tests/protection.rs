@@ -1,7 +1,7 @@
 //! What keeps records without a setting, and what `deletion.protection` adds.
 
 use kalda_extensions::settings::DELETION_PROTECTION;
-use kalda_metadata::KALDA_PROTECTION;
+use kalda_metadata::BROKER_RELEASE;
 use kalda_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use kalda_protocol::messages::delete_topics::DeleteTopicsRequest;
 
@@ -52,7 +52,7 @@ fn a_protected_topic_is_neither_deleted_nor_given_a_shorter_retention() {
     create(&mut cluster, "t", 1);
     let (_, refusal) = cluster.change((TOPIC, "t"), DELETION_PROTECTION, Some("true"));
     assert!(refusal.unwrap().contains("also on node 1"));
-    cluster.own_features.push((KALDA_PROTECTION, 0, 1));
+    cluster.own_features.extend(BROKER_RELEASE);
     cluster.start(1, Shutdown::Clean);
     assert_eq!(cluster.tune("t", DELETION_PROTECTION, Some("true")), "");
     assert_eq!(cluster.reset(TOPIC, "t"), "", "the old AlterConfigs leaves the protection");

@@ -1,6 +1,6 @@
 //! Brokers without the settings of the object store.
 
-use kalda_metadata::{ConfigMap, KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_VERSION};
+use kalda_metadata::{BROKER_RELEASE, ConfigMap, KALDA_OBJECT_STORE};
 use kalda_model::BrokerId;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::broker_registration::Feature;
@@ -9,9 +9,10 @@ use super::cluster::{Cluster, Shutdown, topic, with_setting};
 
 const TIERED: &str = "remote.storage.enable";
 
-/// Restarts broker 1 before the controller has fenced it.
+/// Restarts broker 1 with Kalda, before the controller has fenced it.
 fn restart_with(cluster: &mut Cluster, features: &[&str]) {
     cluster.sessions.end(BrokerId(1));
+    cluster.own_features = BROKER_RELEASE.into();
     let mut request = cluster.registration(1, Shutdown::Clean);
     request.features.extend(features.iter().map(|name| Feature {
         name: (*name).to_owned(),
@@ -34,11 +35,11 @@ fn a_broker_leads_topics_in_the_store_only_with_its_settings() {
         cluster.set("pair", setting, "true");
         let leaders =
             |it: &Cluster| ["plain", "sole", "pair"].map(|name| it.partition(name, 0).leader.0);
-        restart_with(&mut cluster, &[KALDA_VERSION, KALDA_TABLE_COLUMNS]);
+        restart_with(&mut cluster, &[]);
         assert_eq!(leaders(&cluster), [1, -1, 2]);
         let joins = cluster.isr_request("pair", 0, &[1, 2]);
         assert_eq!(cluster.alter(&joins).error_code, ErrorCode::IneligibleReplica.code());
-        restart_with(&mut cluster, &[KALDA_VERSION, KALDA_TABLE_COLUMNS, KALDA_OBJECT_STORE]);
+        restart_with(&mut cluster, &[KALDA_OBJECT_STORE]);
         assert_eq!(leaders(&cluster), [1, 1, 2]);
         cluster.set_isr("pair", 0, &[1, 2]);
     }
@@ -48,7 +49,7 @@ fn a_broker_leads_topics_in_the_store_only_with_its_settings() {
 fn no_topic_becomes_tiered_under_a_leader_without_the_store() {
     let mut cluster = Cluster::with_brokers(2);
     cluster.static_config.insert("remote.log.storage.system.enable".into(), "true".into());
-    restart_with(&mut cluster, &[KALDA_VERSION, KALDA_TABLE_COLUMNS]);
+    restart_with(&mut cluster, &[]);
     let tiered = |name, replicas| with_setting(topic(name, 2, replicas), TIERED, "true");
     assert_eq!(cluster.create(vec![tiered("sole", 1)])[0].1, ErrorCode::InvalidConfig.code());
     cluster.create(vec![tiered("pair", 2), topic("plain", 1, 2)]);

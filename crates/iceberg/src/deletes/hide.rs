@@ -33,22 +33,12 @@ const ROWS_PER_DELETED: u64 = 20;
 /// So many deleted rows slow no reader down.
 const DELETED_ROWS_FREE: u64 = 10_000;
 
-/// Which delete files all writers of a cluster can read.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum DeleteFiles {
-    /// Only those with rows of one data file.
-    Single,
-    /// Also those with rows of several.
-    Any,
-}
-
 impl Table<'_> {
     /// Adds to `change` what hides these `rows` of listed files. A file that loses half of its rows is rewritten.
     pub(crate) async fn hide(
         &self,
         index: &Index,
         mut rows: RowsByFile,
-        known: DeleteFiles,
         change: &mut Change,
     ) -> Result<()> {
         for (path, rows) in &mut rows {
@@ -65,7 +55,7 @@ impl Table<'_> {
         let stays =
             |path: &String| index.files.contains_key(path) && !change.removed.contains(path);
         rows.retain(|path, _| stays(path));
-        let end = if self.shares_deletes(index, known) { SHARED } else { SINGLE };
+        let end = if self.shares_deletes(index) { SHARED } else { SINGLE };
         let replaced = match end {
             SHARED => self.due_shared(stays),
             _ => self.due_single(&rows, stays),
@@ -99,7 +89,6 @@ impl Table<'_> {
     pub(crate) async fn thin(
         &mut self,
         index: &mut Index,
-        known: DeleteFiles,
         memory: &tokio::sync::Mutex<()>,
     ) -> Result<bool> {
         index.list(self).await?;
@@ -124,20 +113,19 @@ impl Table<'_> {
             excess = excess.saturating_sub(deleted(listed));
             copied += listed.file.file_size_in_bytes;
         }
-        self.hide(index, RowsByFile::new(), known, &mut change).await?;
+        self.hide(index, RowsByFile::new(), &mut change).await?;
         drop(held);
         self.commit(change, Update::default()).await.map(|()| excess == 0)
     }
 
-    fn shares_deletes(&self, index: &Index, known: DeleteFiles) -> bool {
-        // A writer that knows only single files pauses such a table anyway.
+    fn shares_deletes(&self, index: &Index) -> bool {
         let has_many_bytes =
             total(index, |listed| listed.file.file_size_in_bytes) > SMALL_BYTES_MAX;
         let has_many_rows = total(index, |listed| listed.file.record_count) > SMALL_ROWS_MAX;
         match self.property(GRANULARITY) {
             Some(value) if value.eq_ignore_ascii_case("file") => false,
             Some(value) if value.eq_ignore_ascii_case("partition") => true,
-            _ => has_many_bytes || (has_many_rows && known == DeleteFiles::Any),
+            _ => has_many_bytes || has_many_rows,
         }
     }
 

@@ -5,7 +5,6 @@ mod row_set;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use hide::DeleteFiles;
 pub(crate) use row_set::RowSet;
 
 use crate::commit::Change;

@@ -21,7 +21,7 @@ use kalda_client::{Admin, Environment, Producer, Record, TopicPartition};
 use kalda_env::{ManualClock, SeededRng};
 use kalda_extensions::calls::copies::Query;
 use kalda_extensions::tables::{Envelope, Errors, Mode, Name, Rows, Settings};
-use kalda_iceberg::{DeleteFiles, Error, Progress, Warehouse, Wish, Writer};
+use kalda_iceberg::{Error, Progress, Warehouse, Wish, Writer};
 use kalda_testing::Broker;
 use serde_json::{Value, json};
 
@@ -170,7 +170,6 @@ async fn create(admin: &Admin) -> Wish {
         settings,
         locations: Vec::new(),
         hides_updates: false,
-        delete_files: DeleteFiles::Any,
     }
 }
 

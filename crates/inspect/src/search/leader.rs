@@ -5,8 +5,7 @@ use kalda_filter::Query;
 use kalda_records::{BatchView, HEADERS_MAX, RecordStream, RecordView, emptied};
 use kalda_schemas::NoCatalog;
 
-/// Precedes the terms in a fetch, and names their language. Nodes of 0.1.1 mean something else by some terms. Their
-/// leaders refuse this as a path and send all batches, and their clients do not send it.
+/// Precedes the terms in a fetch, and names their language. A leader that has another language sends all batches.
 const LANGUAGE: &str = "$..2 ";
 
 /// A search on a leader.
@@ -111,6 +110,6 @@ mod tests {
         assert_eq!((first.count(), first.next_offset().0), (0, 2));
         assert_eq!(&reduced[first.size()..], [found, with_schema].concat());
         assert!(search(" ").is_none() && search("$.[").is_none());
-        assert!(LeaderSearch::parse("header:trace=ABC").is_none(), "a client of 0.1.1");
+        assert!(LeaderSearch::parse("header:trace=ABC").is_none(), "another language");
     }
 }

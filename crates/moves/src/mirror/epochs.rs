@@ -52,7 +52,7 @@ pub(super) async fn raise(
         check(response.error_code, None)?;
         if response.replica_election_results.is_empty() {
             return refuse(
-                "a node of this cluster runs Apache Kafka or Kalda 0.1.0, and cannot raise leader epochs",
+                "a node of this cluster runs Apache Kafka, and cannot raise leader epochs",
             );
         }
     }

@@ -132,7 +132,7 @@ impl Group {
             let lacks_progress =
                 |name: &TopicPartition| match (progress.get(name), progress_here.get(name)) {
                     (Some(wanted), Some(found)) => wanted != found,
-                    // An older broker stores only the offset. The group may repeat records, but must lose none.
+                    // Apache Kafka stores only the offset. The group may repeat records, but must lose none.
                     (Some(wanted), None) => {
                         wanted.marks.failed().next().is_some() || wanted.marks.forgotten > 0
                     }

@@ -200,7 +200,7 @@ impl Groups {
                 .map(|(offset, _)| offset.partition);
             shortfalls.extend(plain.filter(|at| needs_progress.contains(at)).map(|at| {
                 let cause = format!(
-                    "share group {group} has only its start offset, and no failed records, because a broker is older than Kalda 0.2"
+                    "share group {group} has only its start offset, and no failed records, because a broker runs Apache Kafka"
                 );
                 Shortfall::of(&at.topic, Some(at.partition), cause)
             }));

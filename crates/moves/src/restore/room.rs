@@ -90,7 +90,7 @@ pub(super) async fn check_disks(
 /// Refuses a diskless topic while a broker may not write to its object store.
 pub(super) async fn check_store(admin: &Admin, planned: &[Planned]) -> Result<()> {
     let Some(topic) = planned.iter().find(|it| it.is_diskless()) else { return Ok(()) };
-    // An earlier release does not tell it, and an outage may pass.
+    // Apache Kafka does not tell it, and an outage may pass.
     let all = crate::store::status(admin).await.unwrap_or_default();
     match all.into_iter().find_map(|it| it.place.and(it.problem)) {
         Some(problem) => refuse(format!(

@@ -183,7 +183,7 @@ impl Topic {
         compacted.map(|partition| ((self.described.id, partition.index), 0)).collect()
     }
 
-    /// Asks all brokers, because followers serve consumers too. Earlier releases tell nothing.
+    /// Asks all brokers, because followers serve consumers too. Apache Kafka tells nothing.
     pub(super) async fn consumers(&self) -> Result<Consumers> {
         let (text, mut all) =
             (copies::Query::Consumers(self.described.name.clone()).text(), Consumers::default());

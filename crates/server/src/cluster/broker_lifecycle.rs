@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kalda_env::{LogLimit, Rng};
-use kalda_metadata::{Image, KALDA_ALLOWED_LOCATIONS};
+use kalda_metadata::Image;
 use kalda_model::{BrokerEpoch, CLUSTER_METADATA_TOPIC, DirectoryId, Offset, Uuid};
 use kalda_partitions::Room;
 use kalda_protocol::ErrorCode;
@@ -136,7 +136,7 @@ pub(crate) async fn begin(
     }
     directory_history::compare(&cluster.node, &mut opened).await?;
     let known = cluster.node.image().brokers.get(&cluster.node.id).cloned();
-    if known.as_ref().is_some_and(|known| !known.has_feature(KALDA_ALLOWED_LOCATIONS)) {
+    if known.as_ref().is_some_and(|known| !known.checks_locations()) {
         locations::keep_those_in_use(&cluster.node);
     }
     let previous = opened.complete_for(known.map(|known| known.epoch));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kalda_controller::SUPPORTED_FEATURES;
 use kalda_extensions::builds::Build;
-use kalda_metadata::{KALDA_CHANGES, KALDA_PROTECTION, KALDA_TOPIC_RULES};
+use kalda_metadata::CONTROLLER_RELEASE;
 use kalda_model::Uuid;
 use kalda_protocol::messages::controller_registration::{
     ControllerRegistrationRequest, Feature, Listener,
@@ -36,13 +36,9 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         name,
     });
     let build = Build::current().feature();
-    let own = [
-        (KALDA_TOPIC_RULES, 0, 2),
-        (KALDA_CHANGES, 0, 1),
-        (KALDA_PROTECTION, 0, 1),
-        (&build, 0, 1),
-    ];
-    let features = SUPPORTED_FEATURES.iter().chain(&own).map(|(name, min, max)| Feature {
+    let of_release = SUPPORTED_FEATURES.iter().chain(&CONTROLLER_RELEASE);
+    let own = [(&*build, 0, 1)];
+    let features = of_release.chain(&own).map(|(name, min, max)| Feature {
         name: (*name).to_owned(),
         min_supported_version: *min,
         max_supported_version: *max,

@@ -3,32 +3,13 @@
 use kalda_controller::SUPPORTED_FEATURES;
 use kalda_extensions::builds::Build;
 use kalda_metadata::{
-    Image, KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_CHANGES, KALDA_HANDOVER,
-    KALDA_HEEDS_ELR, KALDA_LARGE_TABLES, KALDA_OBJECT_STORE, KALDA_PROTECTION, KALDA_QUEUES,
-    KALDA_REPLICAS_MAX, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_UNDELETE, KALDA_VERSION,
-    KALDA_VIEW_SCHEMAS, REPLICAS_PER_LEVEL,
+    BROKER_RELEASE, Image, KALDA_OBJECT_STORE, KALDA_REPLICAS_MAX, KALDA_TABLES, REPLICAS_PER_LEVEL,
 };
 use kalda_protocol::messages::broker_registration::Feature;
 use tokio::time::Instant;
 
 use crate::node::Node;
 use crate::node::start_error::StartError;
-
-/// What this release can do beyond Apache Kafka, with the lowest and the highest level.
-const OWN_FEATURES: [(&str, i16, i16); 12] = [
-    (KALDA_VERSION, 0, 1),
-    (KALDA_HANDOVER, 0, 1),
-    (KALDA_HEEDS_ELR, 0, 1),
-    (KALDA_ALIAS_PRODUCERS, 0, 1),
-    (KALDA_ALLOWED_LOCATIONS, 0, 1),
-    (KALDA_CHANGES, 0, 1),
-    (KALDA_PROTECTION, 0, 1),
-    (KALDA_TABLE_COLUMNS, 0, 1),
-    (KALDA_LARGE_TABLES, 0, 1),
-    (KALDA_UNDELETE, 0, 1),
-    (KALDA_QUEUES, 0, 1),
-    (KALDA_VIEW_SCHEMAS, 0, 1),
-];
 
 /// The features in the broker's registration.
 pub(super) fn features(node: &Node) -> Vec<Feature> {
@@ -38,7 +19,7 @@ pub(super) fn features(node: &Node) -> Vec<Feature> {
     let replicas_max = node.config.settings.memory.replicas_max() / REPLICAS_PER_LEVEL;
     let replicas_max = i16::try_from(replicas_max.max(1)).unwrap_or(i16::MAX);
     let of_node = [(&*build, 0, 1), (KALDA_REPLICAS_MAX, 0, replicas_max)];
-    let all = SUPPORTED_FEATURES.iter().copied().chain(OWN_FEATURES).chain(store).chain(tables);
+    let all = SUPPORTED_FEATURES.iter().copied().chain(BROKER_RELEASE).chain(store).chain(tables);
     let feature = |(name, min, max): (&str, i16, i16)| Feature {
         name: name.to_owned(),
         min_supported_version: min,
@@ -47,7 +28,7 @@ pub(super) fn features(node: &Node) -> Vec<Feature> {
     all.map(feature).chain(of_node.map(feature)).collect()
 }
 
-/// Keeps the broker out of a cluster in which another broker runs Kalda 0.1.0. The controller refuses the opposite case.
+/// Keeps the broker out of a cluster in which another broker runs Kalda 0.1. The controller refuses the opposite case.
 ///
 /// After a stop of all nodes, their old registrations look alive until the controller fences them. So this waits
 /// for two session timeouts before it refuses.
@@ -55,7 +36,7 @@ pub(super) async fn check(node: &Node) -> Result<(), StartError> {
     let old = |image: &Image| image.unsupported_brokers().find(|id| *id != node.id);
     let deadline = Instant::now() + 2 * node.config.settings.lifecycle.session_timeout;
     if let Some(id) = old(&node.image()) {
-        tracing::warn!("broker {id} has registered with Kalda 0.1.0: waiting until it is fenced");
+        tracing::warn!("broker {id} has registered with Kalda 0.1: waiting until it is fenced");
     }
     while let Some(id) = old(&node.image()) {
         if node.is_stopping() {
@@ -63,7 +44,7 @@ pub(super) async fn check(node: &Node) -> Result<(), StartError> {
         }
         if Instant::now() >= deadline {
             return Err(StartError(format!(
-                "broker {id} runs Kalda 0.1.0, which cannot share a cluster with this release: upgrade all nodes to 0.1.1 first, or stop them all before you upgrade them (docs/upgrade.md)"
+                "broker {id} runs Kalda 0.1, which cannot share a cluster with this release: upgrade all nodes to 0.2 first, or stop them all before you upgrade them (docs/upgrade.md)"
             )));
         }
         node.until_seen(|image| old(image).is_none()).await;

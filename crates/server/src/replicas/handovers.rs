@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kalda_metadata::{BrokerRegistration, Image, KALDA_HANDOVER, TopicImage};
+use kalda_metadata::{BrokerRegistration, Image, TopicImage};
 use kalda_model::BrokerId;
 use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::Succession;
@@ -42,7 +42,7 @@ pub(crate) fn succession(
     let runs = |it: &BrokerRegistration| !it.fenced || it.in_controlled_shutdown;
     let takes_part = |id: Option<BrokerId>| {
         let broker = id.and_then(|id| image.brokers.get(&id));
-        broker.is_some_and(|it| runs(it) && it.has_feature(KALDA_HANDOVER))
+        broker.is_some_and(|it| runs(it) && it.level().is_kalda())
     };
     // A silent or slow leader may not respond. Without a lease, it has acknowledged nothing alone.
     let has_nothing = || {

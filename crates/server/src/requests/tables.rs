@@ -10,13 +10,9 @@ use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_extensions::jobs::{self, JobStatus, State};
 use kalda_extensions::tables::{BEHIND_MS_MAX, LOCATIONS, MODE, Settings};
 use kalda_filter::Filter;
-use kalda_iceberg::{
-    BadRows, DeleteFiles, Error, NO_SCHEMA, OpenTransaction, Warehouse, Wish, missing,
-};
+use kalda_iceberg::{BadRows, Error, NO_SCHEMA, OpenTransaction, Warehouse, Wish, missing};
 use kalda_metadata::config::topic_key;
-use kalda_metadata::{
-    ConfigMap, ConfigResource, Image, KALDA_LARGE_TABLES, KALDA_TABLES, TopicImage, VIEW_FILTER,
-};
+use kalda_metadata::{ConfigMap, ConfigResource, Image, TopicImage, VIEW_FILTER};
 use kalda_model::BrokerId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -104,11 +100,6 @@ pub(crate) fn settings_of(
 
 /// All tables that topics ask for, each with its writer.
 pub(crate) fn wishes(node: &Node, image: &Image) -> Vec<(Wish, Option<BrokerId>)> {
-    let delete_files =
-        || match image.brokers.values().all(|broker| broker.has_feature(KALDA_LARGE_TABLES)) {
-            true => DeleteFiles::Any,
-            false => DeleteFiles::Single,
-        };
     let wish = |(topic, _): (&Arc<TopicImage>, &str)| {
         let own = image.configs.of(&ConfigResource::topic(&topic.name)).map(Arc::as_ref);
         let filter = own.and_then(|own| Filter::parse(own.get(VIEW_FILTER)?).ok());
@@ -122,7 +113,6 @@ pub(crate) fn wishes(node: &Node, image: &Image) -> Vec<(Wish, Option<BrokerId>)
             source_id: source.id.to_string(),
             locations: locations(image, source),
             hides_updates: filter.is_some_and(|filter| filter.hides_updates()),
-            delete_files: delete_files(),
         };
         Some((wish, writer_of(source)))
     };
@@ -141,7 +131,7 @@ pub(super) fn jobs(broker: &Broker, image: &Image) -> Vec<JobStatus> {
         };
         let (state, detail) = match writer.and_then(|it| image.brokers.get(&it)) {
             None => waiting(format!("waits for a leader of {}-0", wish.source)),
-            Some(it) if !it.has_feature(KALDA_TABLES) => (
+            Some(it) if !it.can_write_tables() => (
                 State::Failed,
                 format!("broker {} leads {}-0, and lacks iceberg.store.url", it.id, wish.source),
             ),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kalda_extensions::tables::{MODE, Mode, Name, TABLE};
 use kalda_iceberg::{Error, Owner, Retention, Warehouse};
-use kalda_metadata::{ConfigResource, Image, KALDA_LARGE_TABLES, KALDA_TABLES};
+use kalda_metadata::{ConfigResource, Image};
 use tokio::time::sleep;
 
 use super::duty;
@@ -37,10 +37,8 @@ pub(crate) async fn run(broker: Arc<Broker>) {
 /// The tables that have a writer. `None` unless this broker is in charge of the others.
 fn written_tables(node: &Node) -> Option<BTreeSet<Name>> {
     let image = node.image();
-    let able = image.brokers.values().filter(|broker| {
-        broker.is_active()
-            && [KALDA_TABLES, KALDA_LARGE_TABLES].iter().all(|name| broker.has_feature(name))
-    });
+    let able =
+        image.brokers.values().filter(|broker| broker.is_active() && broker.can_write_tables());
     let is_in_charge = able.map(|broker| broker.id).min() == Some(node.id);
     // Each change of the metadata comes here, so this reads fewer settings than `wishes`.
     let written = image.topics_with(MODE).filter(|(_, mode)| Mode::parse(mode).is_some());

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use kalda_coordinator::TransactionEnding;
 use kalda_coordinator::share::ShareStateShard;
-use kalda_metadata::{Image, KALDA_QUEUES};
+use kalda_metadata::{Image, Level};
 use kalda_model::{LeaderEpoch, TopicId};
 
 use tokio::sync::Notify;
@@ -78,7 +78,7 @@ pub(crate) fn serves_share_groups(node: &Node) -> bool {
 
 /// Whether each broker would store marks if it were a share coordinator.
 pub(crate) fn stores_marks(image: &Image) -> bool {
-    image.brokers.values().all(|broker| broker.has_feature(KALDA_QUEUES))
+    image.broker_below(Level::RELEASE_0_2).is_none()
 }
 
 /// All that this broker knows of the members of share groups.

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_model::{BrokerEpoch, DirectoryId, Offset};
+use kalda_model::{DirectoryId, Offset};
 use kalda_partitions::fetcher_inbox::{Inbox, News};
 use kalda_partitions::hosted::{HostedPartition, NextFetch, ToFetch};
 use kalda_protocol::messages::fetch::{FetchRequest, FetchResponse, ReplicaState};
@@ -64,8 +64,6 @@ struct Fetcher {
     inbox: Arc<Inbox>,
     link: Option<Link>,
     session: Session,
-    /// The broker epoch of all requests in the session.
-    epoch: BrokerEpoch,
     partitions: BTreeMap<Key, Partition>,
     /// Partitions whose fetch position may differ from what the leader knows.
     changed: BTreeSet<Key>,
@@ -101,7 +99,6 @@ pub(super) async fn run(replicas: Arc<Replicas>, slot: Slot, inbox: Arc<Inbox>) 
         inbox,
         link: None,
         session: Session::default(),
-        epoch: replicas.node.epoch(),
         partitions: BTreeMap::new(),
         changed: BTreeSet::new(),
         flushing: BTreeSet::new(),
@@ -170,11 +167,6 @@ impl Fetcher {
             && let Err(error) = self.link().await
         {
             return self.on_failed(&error).await;
-        }
-        let epoch = self.replicas.node.epoch();
-        if std::mem::replace(&mut self.epoch, epoch) != epoch {
-            // A leader with Kalda 0.1.0 learns the new epoch only for the partitions that a request names.
-            self.restart_session();
         }
         self.look_at_late_reads();
         self.resume_paused();
@@ -353,7 +345,7 @@ impl Fetcher {
 
     fn request(&mut self, version: i16) -> FetchRequest {
         let settings = &self.replicas.node.config.settings.fetcher;
-        let (node, epoch) = (self.replicas.node.id.0, self.epoch.0);
+        let (node, epoch) = (self.replicas.node.id.0, self.replicas.node.epoch().0);
         // While a partition waits for a flush, the leader must respond at once, because the
         // partition's next fetch is due soon.
         let mut max_wait_ms = if self.flushing.is_empty() { settings.wait_ms_max } else { 0 };

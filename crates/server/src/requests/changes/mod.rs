@@ -5,7 +5,7 @@ pub(super) mod offsets;
 use std::time::Duration;
 
 use kalda_extensions::state::change::{Change, Entry, History, Kind, NOTE, command};
-use kalda_metadata::{ConfigResource, KALDA_CHANGES};
+use kalda_metadata::{ConfigResource, Level};
 use kalda_model::BrokerId;
 use kalda_protocol::messages::delete_records::DeleteRecordsTopicResult;
 use kalda_registry::{Request, Response};
@@ -35,7 +35,7 @@ pub(super) fn history(node: &Node) -> History {
 fn is_recorded(node: &Node) -> bool {
     let image = node.image();
     let knows_controllers = node.config.roles.controller || !image.controllers.is_empty();
-    knows_controllers && image.node_without(KALDA_CHANGES, node.id).is_none()
+    knows_controllers && image.node_below(Level::RELEASE_0_2, node.id).is_none()
 }
 
 /// Adds a change to the history, or else to the log of this node.

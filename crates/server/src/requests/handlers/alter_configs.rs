@@ -3,7 +3,7 @@
 
 use kalda_controller::Decision;
 use kalda_extensions::settings::TOPIC_RULE;
-use kalda_metadata::{KALDA_TOPIC_RULES, ResourceType};
+use kalda_metadata::{Level, ResourceType};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse,
@@ -91,7 +91,7 @@ pub(super) fn check_group<'a>(
 }
 
 /// Why this broker refuses a change of broker settings. A controller does not know which files, stores and servers
-/// the operators of the brokers allow, and an older one would store a rule for topics without enforcing it.
+/// the operators of the brokers allow, and Apache Kafka would store a rule for topics without enforcing it.
 pub(super) fn forbidden_change<'a>(
     cx: &RequestContext,
     resource_type: i8,
@@ -101,25 +101,19 @@ pub(super) fn forbidden_change<'a>(
     if resource_type != ResourceType::Broker as i8 {
         return None;
     }
-    let rules =
-        changes.clone().filter_map(|(name, value)| value.and(name.strip_prefix(TOPIC_RULE)));
-    let level = rules.map(|it| if it.starts_with('*') { 2 } else { 1 }).max();
-    if let Some(which) = level.and_then(|it| controller_without_rules(&cx.broker.node, it)) {
-        return Some(format!("Rules for topics need this release of Kalda, also on {which}."));
+    let sets_rule =
+        changes.clone().any(|(name, value)| value.is_some() && name.starts_with(TOPIC_RULE));
+    if sets_rule && let Some(which) = controller_without_rules(&cx.broker.node) {
+        return Some(format!("Rules for topics need Kalda, also on {which}."));
     }
     (cx.place == ListenerKind::Clients)
         .then(|| locations::check_change(&cx.broker.node, name, changes).err())?
 }
 
-fn controller_without_rules(node: &Node, level: i16) -> Option<String> {
+fn controller_without_rules(node: &Node) -> Option<String> {
     let image = node.image();
-    let mut all = image.controllers.values();
-    let other = all.find(|it| {
-        it.id != node.id
-            && it.features.iter().all(|it| it.name != KALDA_TOPIC_RULES || it.max < level)
-    });
-    match other {
-        Some(other) => Some(format!("controller {}. If it is gone, unregister it", other.id)),
+    match image.controller_below(Level::RELEASE_0_2, node.id) {
+        Some(id) => Some(format!("controller {id}. If it is gone, unregister it")),
         None if image.controllers.is_empty() && !node.config.roles.controller => {
             Some("the controllers".to_owned())
         }

@@ -22,7 +22,6 @@ impl Handle for DescribeLogDirsRequest {
             let report =
                 diskless::report(&cx.broker.replicas, self.topics.as_deref().unwrap_or_default())
                     .await;
-            // An earlier release cannot read it, and so deletes nothing without the delay.
             let kalda_references =
                 report.and_then(|it| serde_json::to_vec(&it).ok()).unwrap_or_default().into();
             return DescribeLogDirsResponse { kalda_references, ..Default::default() };

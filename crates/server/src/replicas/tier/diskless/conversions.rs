@@ -1,7 +1,7 @@
 //! Keeps the conversions of a partition in the store, where a recovery reads them.
 //!
-//! Each has an object of its own, so replicas do not overwrite each other. Release 0.1.0 knows only one object with the
-//! highest end, which this release keeps up to date.
+//! Each has an object of its own, so replicas do not overwrite each other. One more object has the highest
+//! end. In the store of release 0.1.0, that object is the only one.
 
 use kalda_bucket::Object;
 use kalda_model::{LeaderEpoch, Offset};

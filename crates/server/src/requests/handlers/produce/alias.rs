@@ -4,7 +4,7 @@
 //! the producer sends to another name. See `docs/decisions/0042-views-are-empty-topics.md`.
 
 use bytes::Bytes;
-use kalda_metadata::{Image, KALDA_ALIAS_PRODUCERS, TopicImage};
+use kalda_metadata::{Image, TopicImage};
 use kalda_model::{AliasTag, BrokerId, ProducerId};
 use kalda_partitions::hosted::AppendRefused;
 use kalda_protocol::ErrorCode;
@@ -22,9 +22,7 @@ pub(super) fn producer_in_log(
         return Ok(id);
     };
     // Any replica can become the leader that has to end the transaction.
-    let knows = |id: &BrokerId| {
-        image.brokers.get(id).is_none_or(|it| it.has_feature(KALDA_ALIAS_PRODUCERS))
-    };
+    let knows = |id: &BrokerId| image.brokers.get(id).is_none_or(|it| it.level().is_kalda());
     if id.0 < 0 || !partition.replicas.iter().all(knows) {
         return Ok(id);
     }
