@@ -26,7 +26,7 @@ VARIABLE = [
     (re.compile(r"\bCreated \d+ links"), "Created N links"),
     (re.compile(r"\b(CreateTime|crc|size|producerId): \d+"), r"\1: N"),
     (re.compile(r"\d+ \(active\)|\d+ \(lag \d+\)"), "CONTROLLER"),
-    (re.compile(r" \([0-9a-f]{8}\)"), ""),
+    (re.compile(r"(-dev)? \([0-9a-f]{8}\)"), ""),
 ]
 
 

@@ -44,7 +44,7 @@ struct Details {
 
 impl Details {
     fn new(kit: &Kit) -> Result<Self, String> {
-        let version = format!("{}-1", kit.version);
+        let version = format!("{}-1", kit.system_version());
         // Debian's own tools read these variables, too.
         let given = std::env::var("DEBFULLNAME").ok().zip(std::env::var("DEBEMAIL").ok());
         let maintainer = match given {

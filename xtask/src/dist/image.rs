@@ -251,7 +251,8 @@ fn names(folder: &Path) -> Result<Vec<String>, String> {
 /// The tag of the second image. Programs for Confluent's images compare it with versions of Confluent: 8.4
 /// has the features of Kafka 4.4.
 fn compatible_tag(version: &str) -> Result<String, String> {
-    let parts: Option<Vec<u32>> = version.split('.').map(|part| part.parse().ok()).collect();
+    let release = version.trim_end_matches("-dev");
+    let parts: Option<Vec<u32>> = release.split('.').map(|part| part.parse().ok()).collect();
     match parts.as_deref() {
         Some([major, minor, patch]) => Ok(format!("8.4.{}", major * 10_000 + minor * 100 + patch)),
         _ => Err(format!("{version} is not of the form MAJOR.MINOR.PATCH")),
@@ -269,6 +270,7 @@ mod tests {
             [tag("0.1.0"), tag("0.12.3"), tag("1.0.0")],
             ["8.4.100", "8.4.1203", "8.4.10000"]
         );
+        assert_eq!(tag("0.3.0-dev"), "8.4.300");
         assert!(compatible_tag("1.0.0-rc1").is_err());
     }
 }

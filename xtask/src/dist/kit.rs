@@ -58,7 +58,7 @@ pub(super) struct Kit {
     pub(super) root: PathBuf,
     /// The folder for the packages, `dist/`. Contains only what is published, and `work/`.
     pub(super) dist: PathBuf,
-    /// The version of the workspace, such as `0.1.0`.
+    /// The version of the workspace, such as `0.3.0` or `0.3.0-dev`.
     pub(super) version: String,
     /// The time of the commit, in seconds since 1970. Archives contain no other time.
     pub(super) commit_time: u64,
@@ -91,6 +91,16 @@ impl Kit {
             only_arch,
             given,
         })
+    }
+
+    /// The version for Debian and RPM, which sort a tilde before the release.
+    pub(super) fn system_version(&self) -> String {
+        self.version.replace('-', "~")
+    }
+
+    /// The version as PEP 440 spells it.
+    pub(super) fn python_version(&self) -> String {
+        self.version.replace("-dev", ".dev0")
     }
 
     /// Whether binaries for an architecture are compiled now.

@@ -21,7 +21,7 @@ pub(super) fn build(kit: &Kit) -> Result<Vec<PathBuf>, String> {
 fn wheel(kit: &Kit, platform: &str, binary: Option<&Path>) -> Result<PathBuf, String> {
     let mut command = Command::new("python3");
     command.arg(kit.root.join("packaging/python/wheel.py"));
-    command.args([&kit.version, platform]).arg(&kit.dist).args(binary);
+    command.args([&kit.python_version(), platform]).arg(&kit.dist).args(binary);
     command.env("SOURCE_DATE_EPOCH", kit.commit_time.to_string());
     Ok(PathBuf::from(output(&mut command)?.trim_end()))
 }

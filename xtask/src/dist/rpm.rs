@@ -21,7 +21,7 @@ pub(super) fn build(kit: &Kit) -> Result<Vec<PathBuf>, String> {
         command.args(["-bb", "--quiet", "--target", arch.name()]);
         for (name, value) in [
             ("_topdir", work.display().to_string()),
-            ("kalda_version", kit.version.clone()),
+            ("kalda_version", kit.system_version()),
             ("kalda_files", files.root.display().to_string()),
             ("kalda_links", links.root.display().to_string()),
             // The packages must not contain where and when they were built.
