@@ -127,4 +127,5 @@ pub use versions::ApiVersionTable;
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// A future whose code is compiled once, however many callers await it.
-type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+#[doc(hidden)]
+pub type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -15,9 +15,11 @@ mod sign_on;
 mod watch;
 
 use std::net::IpAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use hyper::body::Incoming;
 use hyper::header::{ACCEPT_ENCODING, CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response, StatusCode};
 use kalda_client::Properties;
@@ -107,10 +109,16 @@ impl Console {
     }
 
     /// Responds to a request from `peer`. Must be called within a `LocalSet`.
-    pub async fn respond<B>(&self, request: Request<B>, peer: IpAddr) -> Response<Body>
-    where
-        B: hyper::body::Body<Data = bytes::Bytes> + Unpin,
-    {
+    pub fn respond(
+        &self,
+        request: Request<Incoming>,
+        peer: IpAddr,
+    ) -> Pin<Box<dyn Future<Output = Response<Body>> + '_>> {
+        // Behind the pointer, the console is compiled in this crate and not in the server.
+        Box::pin(self.route(request, peer))
+    }
+
+    async fn route(&self, request: Request<Incoming>, peer: IpAddr) -> Response<Body> {
         let is_api = request.uri().path().starts_with("/api/");
         let accepted = request.headers().get(ACCEPT_ENCODING).cloned();
         let kind = if is_api { guard::Kind::Api } else { guard::Kind::Page };

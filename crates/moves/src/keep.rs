@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
+use kalda_client::Boxed;
 use kalda_extensions::state::shrink;
 use kalda_records::BatchIter;
 
@@ -92,54 +93,56 @@ impl Repository {
     ///
     /// # Errors
     /// The store fails, or the manifest of a kept backup is damaged.
-    pub async fn prune(&self, keep: Option<Keep>) -> Result<Pruned> {
-        let numbers = self.numbers().await?;
-        let Some(&newest) = numbers.last() else { return Ok(Pruned::default()) };
-        let surplus = match keep {
-            None => 0,
-            Some(Keep::Count(count)) => numbers.len().saturating_sub(count.max(1)),
-            Some(age) => age.surplus(&self.summaries(&numbers).await?),
-        };
-        if surplus > 0 && self.is_being_restored().await? {
-            return Ok(Pruned { is_postponed: true, ..Pruned::default() });
-        }
-        let (old, kept) = numbers.split_at(surplus);
-        // A backup inherits only from the one before it. So if the oldest kept one does not use an older
-        // pack, no later one does. Leftovers between it and the newest wait for a later call.
-        let oldest = keep.map(|_| kept[0]);
-        let is_in_question =
-            |number| number == newest || oldest.is_some_and(|oldest| number <= oldest);
-        let (mut staying, mut removed, mut held) = (Staying::default(), Vec::new(), Vec::new());
-        for number in &oldest.into_iter().chain([newest]).collect::<BTreeSet<_>>() {
-            staying.add(self.manifest(*number).await?);
-        }
-        for &backup in old.iter().rev() {
-            let manifest = match self.find_manifest(backup).await {
-                // Nothing can be restored from it.
-                Err(Error::Damaged { .. }) => Manifest::default(),
-                read => read?.unwrap_or_default(),
+    pub fn prune(&self, keep: Option<Keep>) -> Boxed<'_, Result<Pruned>> {
+        Box::pin(async move {
+            let numbers = self.numbers().await?;
+            let Some(&newest) = numbers.last() else { return Ok(Pruned::default()) };
+            let surplus = match keep {
+                None => 0,
+                Some(Keep::Count(count)) => numbers.len().saturating_sub(count.max(1)),
+                Some(age) => age.surplus(&self.summaries(&numbers).await?),
             };
-            let mut topics = Vec::new();
-            for topic in &manifest.topics {
-                if !staying.replaces(topic, &manifest.summary)
-                    && !self.is_restored(topic, &staying).await
-                {
-                    topics.push(topic.name.clone());
+            if surplus > 0 && self.is_being_restored().await? {
+                return Ok(Pruned { is_postponed: true, ..Pruned::default() });
+            }
+            let (old, kept) = numbers.split_at(surplus);
+            // A backup inherits only from the one before it. So if the oldest kept one does not use an older
+            // pack, no later one does. Leftovers between it and the newest wait for a later call.
+            let oldest = keep.map(|_| kept[0]);
+            let is_in_question =
+                |number| number == newest || oldest.is_some_and(|oldest| number <= oldest);
+            let (mut staying, mut removed, mut held) = (Staying::default(), Vec::new(), Vec::new());
+            for number in &oldest.into_iter().chain([newest]).collect::<BTreeSet<_>>() {
+                staying.add(self.manifest(*number).await?);
+            }
+            for &backup in old.iter().rev() {
+                let manifest = match self.find_manifest(backup).await {
+                    // Nothing can be restored from it.
+                    Err(Error::Damaged { .. }) => Manifest::default(),
+                    read => read?.unwrap_or_default(),
+                };
+                let mut topics = Vec::new();
+                for topic in &manifest.topics {
+                    if !staying.replaces(topic, &manifest.summary)
+                        && !self.is_restored(topic, &staying).await
+                    {
+                        topics.push(topic.name.clone());
+                    }
+                }
+                if topics.is_empty() {
+                    removed.push(backup);
+                } else {
+                    held.insert(0, Held { backup, topics });
+                    staying.add(manifest);
                 }
             }
-            if topics.is_empty() {
-                removed.push(backup);
-            } else {
-                held.insert(0, Held { backup, topics });
-                staying.add(manifest);
+            // Manifests go first, so that no backup is listed whose records are missing.
+            for number in removed.iter().rev() {
+                self.delete_manifest(*number).await?;
             }
-        }
-        // Manifests go first, so that no backup is listed whose records are missing.
-        for number in removed.iter().rev() {
-            self.delete_manifest(*number).await?;
-        }
-        self.delete_packs(is_in_question, &staying.packs).await?;
-        Ok(Pruned { removed: removed.len(), held, is_postponed: false })
+            self.delete_packs(is_in_question, &staying.packs).await?;
+            Ok(Pruned { removed: removed.len(), held, is_postponed: false })
+        })
     }
 
     /// Removes one backup, with the packs that no other one uses.

@@ -27,7 +27,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hyper::body::Body as HttpBody;
+use hyper::body::{Body as _, Incoming};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use kalda_client::Admin;
@@ -90,20 +90,14 @@ impl Call<'_> {
 }
 
 /// Responds to a request for data or for a change.
-pub(crate) async fn respond<B>(console: &Console, request: Request<B>) -> Response<Body>
-where
-    B: HttpBody<Data = Bytes> + Unpin,
-{
+pub(crate) async fn respond(console: &Console, request: Request<Incoming>) -> Response<Body> {
     match route(console, request).await {
         Ok(response) => response,
         Err(failure) => failure.response(),
     }
 }
 
-async fn route<B>(console: &Console, request: Request<B>) -> Result<Response<Body>, Failure>
-where
-    B: HttpBody<Data = Bytes> + Unpin,
-{
+async fn route(console: &Console, request: Request<Incoming>) -> Result<Response<Body>, Failure> {
     let (head, body) = request.into_parts();
     let token = session::token(&head.headers);
     let confirmed = console.sessions.confirm(token.as_deref().unwrap_or_default()).await;
@@ -179,10 +173,7 @@ where
     value.map(|value| json(&value))
 }
 
-async fn read<B>(mut body: B, len_max: usize) -> Result<Bytes, Failure>
-where
-    B: HttpBody<Data = Bytes> + Unpin,
-{
+async fn read(mut body: Incoming, len_max: usize) -> Result<Bytes, Failure> {
     let mut read = Vec::new();
     loop {
         let frame = std::future::poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kalda_bucket::BucketError;
+use kalda_client::Boxed;
 use kalda_records::erase::{self, Erased, Selection};
 
 use super::Order;
@@ -69,41 +70,48 @@ impl Repository {
     ///
     /// # Errors
     /// The store fails, an object is damaged, or the backups are those of another cluster.
-    pub async fn erase(&self, topic: ErasedTopic<'_>, order: &Order) -> Result<ErasedInBackups> {
-        self.claim(topic.cluster_id).await?;
-        self.note_erasure().await?;
-        // It names pieces that are about to move.
-        self.delete_progress(self.numbers().await?.pop().unwrap_or(0) + 1).await?;
-        let Inventory { mut used, suspects, unreached } = self.inventory(topic, order).await?;
-        let (mut count, mut moved) = (0, BTreeMap::new());
-        for (pack, suspects) in suspects {
-            let Some(content) = self.pack(&pack.key()).await? else { continue };
-            let (mut content, used) = (content.to_vec(), used.entry(pack).or_default());
-            let moved_before = moved.len();
-            for (span, (selection, mut piece)) in suspects {
-                let mut erased = Erased::default();
-                let Some(rest) = self.rest_of(&content, &piece, &*selection, &mut erased)? else {
-                    continue;
-                };
-                // The sealed length does not depend on the place.
-                piece.len = self.seal("", &rest)?.len() as u64;
-                piece.at = free_position(used, piece.len);
-                let (at, end) = (piece.at as usize, (piece.at + piece.len) as usize);
-                content.resize(content.len().max(end), 0);
-                content[at..end].copy_from_slice(&self.seal(&piece.place(), &rest)?);
-                used.insert((piece.at, piece.len));
-                moved.insert((pack, span), (piece.at, piece.len));
-                count += erased.count;
+    pub fn erase<'a>(
+        &'a self,
+        topic: ErasedTopic<'a>,
+        order: &'a Order,
+    ) -> Boxed<'a, Result<ErasedInBackups>> {
+        Box::pin(async move {
+            self.claim(topic.cluster_id).await?;
+            self.note_erasure().await?;
+            // It names pieces that are about to move.
+            self.delete_progress(self.numbers().await?.pop().unwrap_or(0) + 1).await?;
+            let Inventory { mut used, suspects, unreached } = self.inventory(topic, order).await?;
+            let (mut count, mut moved) = (0, BTreeMap::new());
+            for (pack, suspects) in suspects {
+                let Some(content) = self.pack(&pack.key()).await? else { continue };
+                let (mut content, used) = (content.to_vec(), used.entry(pack).or_default());
+                let moved_before = moved.len();
+                for (span, (selection, mut piece)) in suspects {
+                    let mut erased = Erased::default();
+                    let Some(rest) = self.rest_of(&content, &piece, &*selection, &mut erased)?
+                    else {
+                        continue;
+                    };
+                    // The sealed length does not depend on the place.
+                    piece.len = self.seal("", &rest)?.len() as u64;
+                    piece.at = free_position(used, piece.len);
+                    let (at, end) = (piece.at as usize, (piece.at + piece.len) as usize);
+                    content.resize(content.len().max(end), 0);
+                    content[at..end].copy_from_slice(&self.seal(&piece.place(), &rest)?);
+                    used.insert((piece.at, piece.len));
+                    moved.insert((pack, span), (piece.at, piece.len));
+                    count += erased.count;
+                }
+                if moved.len() > moved_before {
+                    self.put(&pack.key(), content.into()).await?;
+                }
             }
-            if moved.len() > moved_before {
-                self.put(&pack.key(), content.into()).await?;
-            }
-        }
-        self.name_copies(&moved).await?;
-        self.note_erasure().await?;
-        self.blank_unused(&self.inventory(topic, order).await?.used).await?;
-        self.note_erasure().await?;
-        Ok(ErasedInBackups { count, unreached })
+            self.name_copies(&moved).await?;
+            self.note_erasure().await?;
+            self.blank_unused(&self.inventory(topic, order).await?.used).await?;
+            self.note_erasure().await?;
+            Ok(ErasedInBackups { count, unreached })
+        })
     }
 
     async fn inventory(&self, wanted: ErasedTopic<'_>, order: &Order) -> Result<Inventory> {

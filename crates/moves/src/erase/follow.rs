@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kalda_client::{Admin, BrokerId, OffsetSpec, TopicPartition};
+use kalda_client::{Admin, Boxed, BrokerId, OffsetSpec, TopicPartition};
 use kalda_env::Rng;
 use kalda_inspect::wait::Wait;
 
@@ -260,21 +260,27 @@ impl ErasureReport {
     ///
     /// # Errors
     /// As [`ErasureReport::ask_all`].
-    pub async fn advance(&mut self, admin: &Admin, wait: &mut Wait) -> Result<()> {
-        wait.restart();
-        for _ in 0..ROUNDS_MAX {
-            if self.is_complete() {
-                break;
+    pub fn advance<'a>(
+        &'a mut self,
+        admin: &'a Admin,
+        wait: &'a mut Wait,
+    ) -> Boxed<'a, Result<()>> {
+        Box::pin(async move {
+            wait.restart();
+            for _ in 0..ROUNDS_MAX {
+                if self.is_complete() {
+                    break;
+                }
+                if self.is_waiting() {
+                    wait.until_event(admin).await;
+                }
+                self.round(admin).await?;
+                if self.open().any(|(_, place)| !place.kind.comes_last()) {
+                    break;
+                }
             }
-            if self.is_waiting() {
-                wait.until_event(admin).await;
-            }
-            self.round(admin).await?;
-            if self.open().any(|(_, place)| !place.kind.comes_last()) {
-                break;
-            }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Asks every registered broker once, also those without a replica. After an open round, it first waits for an event.

@@ -39,7 +39,7 @@ mod views;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use kalda_client::{Admin, BrokerId, Environment, TopicPartition, Uuid};
+use kalda_client::{Admin, Boxed, BrokerId, Environment, TopicPartition, Uuid};
 use kalda_protocol::messages::write_txn_markers::{ImportPartition, ImportResult};
 use parking_lot::Mutex;
 
@@ -115,18 +115,21 @@ pub struct Clusters<'a> {
 ///
 /// # Errors
 /// The plan or the file with the login cannot be used.
-pub async fn run(host: &Arc<dyn Host>, plan: &MirrorPlan) -> Result<()> {
-    let filter = plan.filter()?;
-    *host.report().lock() = MirrorReport { plan: Some(plan.clone()), ..MirrorReport::default() };
-    // A fetch that waits holds up its connection, so each part has its own clients.
-    let copying = copier::run(host, plan, &filter);
-    let (of_schemas, copied) = Default::default();
-    tokio::try_join!(
-        copying,
-        duty::run(&**host, (plan, &filter), &of_schemas, &copied),
-        schemas::follow(&**host, plan, &of_schemas),
-        holds::run(&**host, plan, &copied),
-        review::run(&**host, plan, &filter),
-    )
-    .map(drop)
+pub fn run<'a>(host: &'a Arc<dyn Host>, plan: &'a MirrorPlan) -> Boxed<'a, Result<()>> {
+    Box::pin(async move {
+        let filter = plan.filter()?;
+        *host.report().lock() =
+            MirrorReport { plan: Some(plan.clone()), ..MirrorReport::default() };
+        // A fetch that waits holds up its connection, so each part has its own clients.
+        let copying = copier::run(host, plan, &filter);
+        let (of_schemas, copied) = Default::default();
+        tokio::try_join!(
+            copying,
+            duty::run(&**host, (plan, &filter), &of_schemas, &copied),
+            schemas::follow(&**host, plan, &of_schemas),
+            holds::run(&**host, plan, &copied),
+            review::run(&**host, plan, &filter),
+        )
+        .map(drop)
+    })
 }

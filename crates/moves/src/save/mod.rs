@@ -20,6 +20,7 @@ mod readable;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kalda_client::Boxed;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
 use kalda_protocol::messages::create_partitions::STAGING_PREFIX;
@@ -112,79 +113,86 @@ pub async fn save(
 /// # Errors
 /// The cluster does not own the place, or it or the store fails. Then there is no new backup, and the earlier ones
 /// are intact. A partition that cannot be read is no error: it is in the result.
-pub async fn save_with(
-    admin: &Admin,
-    repository: &Repository,
+pub fn save_with<'a>(
+    admin: &'a Admin,
+    repository: &'a Repository,
     options: SaveOptions,
-    scope: &Scope,
-    notes: Notes<'_>,
-) -> Result<Saved> {
-    // Each round finds the same things to say.
-    let said = Mutex::new(BTreeSet::new());
-    let notes: Notes<'_> = &|note| {
-        if said.lock().insert(note.clone()) {
-            notes(note);
-        }
-    };
-    let mut readable = Readable::new(admin, scope.retry_time);
-    let mut outset = Outset::read(repository, &mut readable, notes).await?;
-    repository.describe(&outset.cluster_id).await?;
-    let repository = &repository.probed(notes).await?;
-    let owner = Owner::claim(repository, outset.owner.as_ref(), outset.stamp.as_ref()).await?;
-    let sizes = repository.pack_sizes().await?;
-    let base = match options.is_full {
-        true => Manifest::default(),
-        false => base(&outset, &readable, &sizes, notes).await,
-    };
-    let (manifest, mut described) = begin(&outset, base, &mut readable, scope, notes).await?;
-    if !manifest.state.credentials.is_empty() && !repository.is_encrypted() {
-        notes("The backup has the keys of users and is not encrypted.".to_owned());
-    }
-
-    let hold = Hold::new(admin, format!("backup-{}", manifest.summary.time_ms), Hold::SHORT);
-    let needs = needs(&manifest);
-    let mut copier = Copier::new(&readable, repository, manifest, options);
-    let rounds = async {
-        for round in 1..=ROUNDS_MAX {
-            copy_round(&mut copier, &mut readable, &described, notes).await?;
-            if !std::mem::take(&mut copier.is_overtaken) || round == ROUNDS_MAX {
-                break;
+    scope: &'a Scope,
+    notes: Notes<'a>,
+) -> Boxed<'a, Result<Saved>> {
+    Box::pin(async move {
+        // Each round finds the same things to say.
+        let said = Mutex::new(BTreeSet::new());
+        let notes: Notes<'_> = &|note| {
+            if said.lock().insert(note.clone()) {
+                notes(note);
             }
-            outset.advance(&mut readable).await?;
-            let base = std::mem::take(&mut copier.manifest);
-            (copier.manifest, described) =
-                begin(&outset, base, &mut readable, scope, notes).await?;
+        };
+        let mut readable = Readable::new(admin, scope.retry_time);
+        let mut outset = Outset::read(repository, &mut readable, notes).await?;
+        repository.describe(&outset.cluster_id).await?;
+        let repository = &repository.probed(notes).await?;
+        let owner = Owner::claim(repository, outset.owner.as_ref(), outset.stamp.as_ref()).await?;
+        let sizes = repository.pack_sizes().await?;
+        let base = match options.is_full {
+            true => Manifest::default(),
+            false => base(&outset, &readable, &sizes, notes).await,
+        };
+        let (manifest, mut described) = begin(&outset, base, &mut readable, scope, notes).await?;
+        if !manifest.state.credentials.is_empty() && !repository.is_encrypted() {
+            notes("The backup has the keys of users and is not encrypted.".to_owned());
         }
-        Result::Ok(())
-    };
-    hold.during(&needs, Box::pin(rounds)).await?;
-    copier.repack(&sizes).await?;
-    let (mut manifest, mut lacks) = copier.finish(&readable.given_up, notes).await?;
-    lacks.extend(readable.given_up.into_iter().filter(|(it, _)| &*it.topic == TRANSACTIONS_TOPIC));
-    let new = manifest.pieces().filter(|piece| piece.pack.0 == outset.number);
-    manifest.summary = Summary {
-        topics: manifest.topics.iter().filter(|topic| topic.name != OFFSETS_TOPIC).count(),
-        bytes: manifest.pieces().map(|piece| piece.len).sum(),
-        new_bytes: new.map(|piece| piece.len).sum(),
-        lacking: lacks.len(),
-        ..manifest.summary
-    };
-    if repository.last_erasure().await? != outset.last_erasure {
-        repository.delete_progress(outset.number).await?;
-        return refuse("records were erased from these backups in the meantime; try again");
-    }
-    owner.confirm(repository).await?;
-    repository.commit(&manifest).await?;
-    Ok(Saved { summary: manifest.summary, lacks })
+
+        let hold = Hold::new(admin, format!("backup-{}", manifest.summary.time_ms), Hold::SHORT);
+        let needs = needs(&manifest);
+        let mut copier = Copier::new(&readable, repository, manifest, options);
+        let rounds = async {
+            for round in 1..=ROUNDS_MAX {
+                copy_round(&mut copier, &mut readable, &described, notes).await?;
+                if !std::mem::take(&mut copier.is_overtaken) || round == ROUNDS_MAX {
+                    break;
+                }
+                outset.advance(&mut readable).await?;
+                let base = std::mem::take(&mut copier.manifest);
+                (copier.manifest, described) =
+                    begin(&outset, base, &mut readable, scope, notes).await?;
+            }
+            Result::Ok(())
+        };
+        hold.during(&needs, Box::pin(rounds)).await?;
+        copier.repack(&sizes).await?;
+        let (mut manifest, mut lacks) = copier.finish(&readable.given_up, notes).await?;
+        lacks.extend(
+            readable.given_up.into_iter().filter(|(it, _)| &*it.topic == TRANSACTIONS_TOPIC),
+        );
+        let new = manifest.pieces().filter(|piece| piece.pack.0 == outset.number);
+        manifest.summary = Summary {
+            topics: manifest.topics.iter().filter(|topic| topic.name != OFFSETS_TOPIC).count(),
+            bytes: manifest.pieces().map(|piece| piece.len).sum(),
+            new_bytes: new.map(|piece| piece.len).sum(),
+            lacking: lacks.len(),
+            ..manifest.summary
+        };
+        if repository.last_erasure().await? != outset.last_erasure {
+            repository.delete_progress(outset.number).await?;
+            return refuse("records were erased from these backups in the meantime; try again");
+        }
+        owner.confirm(repository).await?;
+        repository.commit(&manifest).await?;
+        Ok(Saved { summary: manifest.summary, lacks })
+    })
 }
 
 /// Whether the cluster has made the newest backup. False if it has only just taken the place over.
 ///
 /// # Errors
 /// The cluster does not own the place, or it or the store fails.
-pub async fn has_own_backup(admin: &Admin, repository: &Repository) -> Result<bool> {
-    let outset = Outset::read(repository, &mut Readable::new(admin, Duration::ZERO), &drop).await?;
-    Ok(outset.previous.is_some() && !outset.is_taken_over())
+pub fn has_own_backup<'a>(admin: &'a Admin, repository: &'a Repository) -> Boxed<'a, Result<bool>> {
+    Box::pin(async move {
+        let outset =
+            Outset::read(repository, &mut Readable::new(admin, Duration::ZERO), &drop).await?;
+        Ok(outset.previous.is_some() && !outset.is_taken_over())
+    })
 }
 
 /// All offsets of the compacted partitions, because each may have to be read from its start.
