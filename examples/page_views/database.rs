@@ -25,7 +25,7 @@ pub(crate) fn open() -> Result<Connection> {
 
 pub(crate) fn add_view(database: &Connection, post: &str) -> Result<()> {
     let sql = "INSERT INTO views VALUES (?1, 1) ON CONFLICT DO UPDATE SET count = count + 1";
-    database.prepare_cached(sql)?.execute([post]).map(drop)
+    database.execute(sql, [post]).map(drop)
 }
 
 /// All posts with their views, the most viewed first.

@@ -6,6 +6,7 @@ mod anchors;
 mod apis;
 mod dependencies;
 mod directions;
+mod features;
 mod glossary;
 mod paths;
 mod rooms;
@@ -34,6 +35,7 @@ pub(crate) fn check(root: &Path) -> Result<Report, String> {
     let mut report = Report { warnings: shape::long_functions(&sources), ..Report::default() };
     let failures = &mut report.failures;
     failures.extend(directions::check(&packages));
+    failures.extend(features::check(root)?);
     failures.extend(shape::check(&sources));
     failures.extend(paths::check(root, &sources));
     failures.extend(anchors::check(&sources));

@@ -101,18 +101,24 @@ pub(crate) struct Dependency {
 
 /// The packages of the workspace to which `manifest` (a path from the root) belongs.
 pub(crate) fn packages(root: &Path, manifest: &str) -> Result<Vec<Package>, String> {
-    let output = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
-        .args(["metadata", "--no-deps", "--offline", "--format-version=1", "--manifest-path"])
-        .arg(root.join(manifest))
-        .output()
-        .map_err(|error| format!("cargo metadata: {error}"))?;
-    if !output.status.success() {
-        return Err(format!("cargo metadata: {}", String::from_utf8_lossy(&output.stderr)));
-    }
-    let metadata: Value = serde_json::from_slice(&output.stdout)
-        .map_err(|error| format!("cargo metadata printed invalid JSON: {error}"))?;
+    let command = ["metadata", "--no-deps", "--offline", "--format-version=1", "--manifest-path"];
+    let metadata: Value =
+        serde_json::from_str(&cargo(root, &[&command[..], &[manifest]].concat())?)
+            .map_err(|error| format!("cargo metadata printed invalid JSON: {error}"))?;
     let packages = metadata["packages"].as_array().map_or(&[][..], Vec::as_slice);
     Ok(packages.iter().map(package).collect())
+}
+
+/// The output of a command of cargo.
+pub(crate) fn cargo(root: &Path, arguments: &[&str]) -> Result<String, String> {
+    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let failed = |why: String| format!("cargo {}: {why}", arguments[0]);
+    let output =
+        command.args(arguments).current_dir(root).output().map_err(|it| failed(it.to_string()))?;
+    if !output.status.success() {
+        return Err(failed(String::from_utf8_lossy(&output.stderr).into_owned()));
+    }
+    String::from_utf8(output.stdout).map_err(|error| failed(error.to_string()))
 }
 
 fn package(value: &Value) -> Package {

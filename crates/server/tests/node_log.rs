@@ -3,8 +3,11 @@
 use std::io::{self, Write};
 use std::sync::Mutex;
 
-use tracing_subscriber::fmt::TestWriter;
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::writer::MakeWriterExt as _;
+use tracing_subscriber::fmt::{TestWriter, layer};
+use tracing_subscriber::prelude::*;
+use tracing_subscriber::registry;
 
 static ERRORS: Mutex<Vec<u8>> = Mutex::new(Vec::new());
 
@@ -22,11 +25,9 @@ impl Write for Errors {
 
 pub(crate) fn init() {
     let errors = (|| Errors).with_max_level(tracing::Level::ERROR);
-    let _set_once = tracing_subscriber::fmt()
-        .with_ansi(false)
-        .with_env_filter(std::env::var("RUST_LOG").unwrap_or_else(|_| "error".to_owned()))
-        .with_writer(TestWriter::new().and(errors))
-        .try_init();
+    let levels = std::env::var("RUST_LOG").unwrap_or_else(|_| "error".to_owned());
+    let lines = layer().with_ansi(false).with_writer(TestWriter::new().and(errors));
+    let _set_once = registry().with(levels.parse::<Targets>().unwrap()).with(lines).try_init();
 }
 
 /// The errors of every test so far.

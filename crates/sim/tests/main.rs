@@ -9,6 +9,11 @@ mod seeds;
 mod volumes;
 mod year;
 
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::layer;
+use tracing_subscriber::prelude::*;
+use tracing_subscriber::registry;
+
 /// The value of an environment variable.
 fn number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
@@ -18,7 +23,7 @@ fn number(name: &str) -> Option<u64> {
 /// Prints the logs of the nodes if `KALDA_SIM_LOG` has a level.
 fn log_nodes() {
     if let Ok(level) = std::env::var("KALDA_SIM_LOG") {
-        let filter = tracing_subscriber::EnvFilter::new(level);
-        let _set_once = tracing_subscriber::fmt().with_env_filter(filter).without_time().try_init();
+        let levels: Targets = level.parse().expect("KALDA_SIM_LOG is like info,kalda_raft=debug");
+        let _set_once = registry().with(levels).with(layer().without_time()).try_init();
     }
 }

@@ -162,7 +162,7 @@ const BESIDE: &[(&str, &[&str])] = &[
 ];
 
 /// Crates that may use all others and that no crate may use.
-const OUTSIDE: &[&str] = &["kalda-sim", "kalda-bench", "kalda-examples", "xtask"];
+const OUTSIDE: &[&str] = &["kalda-sim", "kalda-bench", "kalda-examples", "kalda-features", "xtask"];
 
 /// Returns complaints about the dependencies in the manifests.
 pub(crate) fn check(packages: &[Package]) -> Vec<String> {

@@ -284,6 +284,8 @@ fn emit_fill(schema: &Schema) -> TokenStream {
     quote! {
         #[cfg(feature = "testing")]
         impl ::kalda_protocol::testing::Fill for #name {
+            // So only the tests that call it compile it.
+            #[inline]
             fn fill(
                 source: &mut ::kalda_protocol::testing::Source,
                 version: ::kalda_protocol::wire::Version,
