@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-use kalda_model::{BrokerId, LeaderEpoch, Uuid};
+use kalda_model::{BrokerId, CollectTree as _, LeaderEpoch, Uuid};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 
@@ -77,7 +77,7 @@ impl Metadata {
                 let address = HostPort { host: broker.host, port };
                 (broker.node_id, Node { id: BrokerId(broker.node_id), address, rack: broker.rack })
             })
-            .collect();
+            .collect_tree();
         let has_other_brokers = !nodes.keys().eq(self.nodes.keys());
         self.nodes = nodes;
         self.cluster_id = response.cluster_id;
@@ -124,7 +124,7 @@ impl Metadata {
                 known.filter(|known| known.epoch > reported.epoch).copied().unwrap_or(reported);
             (partition.partition_index, newest)
         });
-        let leaders: BTreeMap<i32, Leader> = leaders.collect();
+        let leaders: BTreeMap<i32, Leader> = leaders.collect_tree();
         let count = i32::try_from(leaders.len()).unwrap_or(i32::MAX);
         let choice = Choice { topic: name.as_str().into(), count, available: Arc::default() };
         let mut updated = TopicMetadata { id: topic.topic_id, leaders, choice };

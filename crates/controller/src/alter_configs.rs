@@ -14,7 +14,7 @@ use kalda_metadata::config::{
     custom_key, group_key, is_store_key, listener_dynamic_key, topic_key, topic_rule_key,
 };
 use kalda_metadata::{ConfigResource, ResourceType, TopicImage, VIEW_SOURCE};
-use kalda_model::{BrokerId, Uuid};
+use kalda_model::{BrokerId, CollectTree as _, Uuid};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse,
@@ -129,7 +129,7 @@ impl Controller<'_> {
         let id = config.value.as_deref().filter(|id| is_note && id.parse::<Uuid>().is_ok())?;
         let is_set = config.config_operation == op::SET || self.image.store_id().is_none();
         let change = is_set.then(|| (config.name.clone(), Some(id.to_owned())));
-        Some((change.into_iter().collect(), resource))
+        Some((change.into_iter().collect_tree(), resource))
     }
 
     fn resource(&self, kind: i8, name: &str, first: bool) -> Result<ConfigResource, Refusal> {
@@ -327,7 +327,7 @@ impl Controller<'_> {
                 || name == DELETION_PROTECTION
         };
         let names = now.into_iter().flat_map(|map| map.keys()).filter(|name| !stays(name));
-        let mut changes: Changes = names.map(|name| (name.clone(), None)).collect();
+        let mut changes: Changes = names.map(|name| (name.clone(), None)).collect_tree();
         for (name, value) in wanted {
             let key = find_key(resource, name)?.ok_or_else(|| unknown(resource, name))?;
             let value = value.clone().ok_or_else(|| {

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use kalda_metadata::{PartitionRegistration, TopicImage};
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState, RequestPartitionData,
@@ -168,7 +168,7 @@ fn check_isr(
     isr: &[BrokerState],
     recovery_state: i8,
 ) -> Result<(), ErrorCode> {
-    let ids: BTreeSet<_> = isr.iter().map(|member| BrokerId(member.broker_id)).collect();
+    let ids: BTreeSet<_> = isr.iter().map(|member| BrokerId(member.broker_id)).collect_tree();
     let is_valid = ids.len() == isr.len()
         && ids.contains(&partition.leader)
         && ids.iter().all(|id| partition.replicas.contains(id));

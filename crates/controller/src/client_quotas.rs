@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, RequestEntryData, ResponseEntryData,
@@ -51,15 +52,15 @@ impl Controller<'_> {
             check_alteration(&parts, &op.key, value)
                 .map_err(|text| Refusal::new(ErrorCode::InvalidRequest, text))?;
         }
-        let entity: BTreeMap<_, _> = parts.into_iter().collect();
+        let entity: BTreeMap<_, _> = parts.into_iter().collect_tree();
         // Records do not have the parts of an entity in a fixed order.
         let is_of_entity = |quota: &&ClientQuotaRecord| {
             let known = quota.entity.iter();
             let known = known.map(|part| (&*part.entity_type, part.entity_name.as_deref()));
-            known.collect::<BTreeMap<_, _>>() == entity
+            known.collect_tree::<BTreeMap<_, _>>() == entity
         };
         let known = self.image.client_quotas().filter(is_of_entity);
-        let known: BTreeMap<_, _> = known.map(|quota| (&*quota.key, quota.value)).collect();
+        let known: BTreeMap<_, _> = known.map(|quota| (&*quota.key, quota.value)).collect_tree();
         let is_change = |key: &str, value: Option<f64>| known.get(key).copied() != value;
         let changes = asked.ops.iter().map(|op| (op, (!op.remove).then_some(op.value)));
         let changes = changes.filter(|(op, value)| is_change(&op.key, *value));

@@ -7,7 +7,9 @@ use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::tables::LOCATIONS;
 use kalda_metadata::config::{DEFAULT_REPLICATION_FACTOR, topic_key};
 use kalda_metadata::{ConfigResource, Image, PartitionRegistration, ResourceType, TopicImage};
-use kalda_model::{BrokerId, LeaderEpoch, PartitionEpoch, TopicId, validate_topic_name};
+use kalda_model::{
+    BrokerId, CollectTree as _, LeaderEpoch, PartitionEpoch, TopicId, validate_topic_name,
+};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
@@ -258,7 +260,7 @@ impl Controller<'_> {
                 ));
             }
         }
-        let factors: BTreeSet<usize> = by_index.values().map(Vec::len).collect();
+        let factors: BTreeSet<usize> = by_index.values().map(Vec::len).collect_tree();
         if factors.len() > 1 {
             return invalid(
                 "Inconsistent replication factor between partitions, all partitions of a topic must have the same number of replicas.".into(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_metadata::VIEW_SOURCE;
-use kalda_model::TopicId;
+use kalda_model::{CollectTree as _, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
@@ -26,8 +26,10 @@ impl Controller<'_> {
         let mut records = Vec::new();
         let mut responses = Vec::new();
         let mut removed = BTreeSet::new();
-        let all: BTreeSet<_> = wanted.iter().filter_map(|it| Some(self.find(it).ok()?.1)).collect();
-        let sources: BTreeSet<_> = self.image.topics_with(VIEW_SOURCE).map(|it| it.1).collect();
+        let all: BTreeSet<_> =
+            wanted.iter().filter_map(|it| Some(self.find(it).ok()?.1)).collect_tree();
+        let sources: BTreeSet<_> =
+            self.image.topics_with(VIEW_SOURCE).map(|it| it.1).collect_tree();
         for state in wanted {
             let found = self.find(&state).and_then(|(name, id)| {
                 self.check_is_unprotected(&name)?;

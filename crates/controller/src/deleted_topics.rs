@@ -8,7 +8,7 @@ use kalda_metadata::shrink::{PAUSED, STAGING_PREFIX};
 use kalda_metadata::{
     ConfigMap, ConfigResource, Level, PartitionRegistration, TopicImage, VIEW_SOURCE,
 };
-use kalda_model::{BrokerId, LeaderEpoch, PartitionEpoch, TopicId, WallMs};
+use kalda_model::{BrokerId, CollectTree as _, LeaderEpoch, PartitionEpoch, TopicId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::CreatableTopic;
 use kalda_protocol::messages::delete_topics::{
@@ -119,12 +119,12 @@ impl Controller<'_> {
         let seen = self.image.purged_topics().filter(|(_, purged)| self.end_of(purged) <= now_ms);
         let changes = over.flat_map(|(_, id)| self.purge(id));
         let changes = changes.chain(seen.map(|(id, _)| (deleted::purged_name(id), None)));
-        Decision { records: self.note_records(changes.collect()), response: () }
+        Decision { records: self.note_records(changes.collect_tree()), response: () }
     }
 
     /// Brokers cannot search a closed log, so an erasure purges the deleted topics with this name.
     pub(crate) fn purge_earlier(&self, name: &str) -> Vec<MetadataRecord> {
-        self.note_records(self.image.kept_named(name).flat_map(|id| self.purge(id)).collect())
+        self.note_records(self.image.kept_named(name).flat_map(|id| self.purge(id)).collect_tree())
     }
 
     /// Removes the notes of one topic.
@@ -137,7 +137,7 @@ impl Controller<'_> {
         let mut changes = self.without_notes(id);
         if let Some(head) = self.image.deletion(id).filter(|_| self.image.is_kept(id)) {
             let partitions = self.image.deleted_partitions(id).into_iter();
-            let brokers = partitions.flat_map(|partition| partition.replicas).collect();
+            let brokers = partitions.flat_map(|partition| partition.replicas).collect_tree();
             let purged = Purged { name: head.name, seen_ms: head.deleted_ms + SEEN_MS, brokers };
             changes.insert(deleted::purged_name(id), Some(text(&purged)));
         }
@@ -293,7 +293,7 @@ impl Controller<'_> {
     }
 
     fn without_notes(&self, id: TopicId) -> Changes {
-        self.image.deletion_notes_of(id).map(|(name, _)| (name, None)).collect()
+        self.image.deletion_notes_of(id).map(|(name, _)| (name, None)).collect_tree()
     }
 
     fn note_records(&self, changes: Changes) -> Vec<MetadataRecord> {

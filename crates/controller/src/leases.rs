@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_metadata::liveness::{lease_record, suspension_record};
 use kalda_metadata::{PartitionRegistration, TopicImage};
-use kalda_model::{BrokerId, TopicId};
+use kalda_model::{BrokerId, CollectTree as _, TopicId};
 use kalda_protocol::stored::metadata::MetadataRecord;
 
 use crate::partition_updates::{Bookmark, BrokerChange};
@@ -59,8 +59,9 @@ impl Controller<'_> {
 
     /// The records that give broker `id` the leases of exactly these topics, and end its suspension.
     pub(crate) fn renew_leases(&self, id: BrokerId, topics: &[TopicId]) -> Vec<MetadataRecord> {
-        let wanted: BTreeSet<TopicId> = topics.iter().copied().collect();
-        let mut known: BTreeMap<_, _> = wanted.iter().map(|topic| (*topic, Vec::new())).collect();
+        let wanted: BTreeSet<TopicId> = topics.iter().copied().collect_tree();
+        let mut known: BTreeMap<_, _> =
+            wanted.iter().map(|topic| (*topic, Vec::new())).collect_tree();
         known.extend(self.image.leases());
         let changed = known.into_iter().filter_map(|(topic, before)| {
             let stays = |other: &BrokerId| *other != id && self.image.brokers.contains_key(other);

@@ -3,6 +3,7 @@
 use kalda_extensions::state::erasure::Order;
 use kalda_extensions::state::ledger::{self, BYTES_MAX, FORGOTTEN, WITHDRAWAL};
 use kalda_metadata::ConfigResource;
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::incremental_alter_configs::AlterConfigsResource;
 
 use crate::Controller;
@@ -50,6 +51,6 @@ impl Controller<'_> {
             && config.name == WITHDRAWAL;
         let id = config.value.as_deref().filter(|_| is_note)?.parse().ok()?;
         let removal = self.image.remembered_erasure(id).map(|(_, name)| (name.to_owned(), None));
-        Some((removal.into_iter().collect(), resource))
+        Some((removal.into_iter().collect_tree(), resource))
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use kalda_metadata::PartitionRegistration;
-use kalda_model::{BrokerId, TopicId};
+use kalda_model::{BrokerId, CollectTree as _, TopicId};
 use kalda_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, LogEnd};
 use kalda_protocol::stored::metadata::{MetadataRecord, PartitionChangeRecord};
 
@@ -44,7 +44,7 @@ impl Controller<'_> {
             (Leaderless { topic_id: it.topic_id, index, leader_epoch }, length)
         };
         let id = BrokerId(request.broker_id);
-        sessions.log_ends.0.insert(id, request.kalda_log_ends.iter().map(entry).collect());
+        sessions.log_ends.0.insert(id, request.kalda_log_ends.iter().map(entry).collect_tree());
         let ends = &sessions.log_ends;
         let records = ends.0[&id].iter().flat_map(|(key, length)| {
             self.prefer_longest(key, ends).into_iter().chain(self.catch_up_epoch(key, *length))

@@ -3,6 +3,7 @@
 
 use kalda_extensions::state::mirror;
 use kalda_metadata::ConfigResource;
+use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::elect_leaders::{
     ElectLeadersResponse, RaisedEpoch, ReplicaElectionResult,
@@ -21,7 +22,7 @@ impl Controller<'_> {
             return Decision { records, response };
         }
         let by_topic: std::collections::BTreeMap<_, _> =
-            wanted.iter().map(|it| (it.topic_id, it.leader_epoch)).collect();
+            wanted.iter().map(|it| (it.topic_id, it.leader_epoch)).collect_tree();
         for (topic_id, leader_epoch) in by_topic {
             let Some(topic) = self.image.topics.by_id(topic_id) else { continue };
             let resource = ConfigResource::topic(&topic.name);

@@ -6,7 +6,9 @@ use kalda_metadata::{
     BrokerRegistration, Endpoint, PartitionRegistration, SupportedFeature, TopicImage,
     is_unsupported_release,
 };
-use kalda_model::{BrokerEpoch, BrokerId, DirectoryId, MonotonicMs, Offset};
+use kalda_model::{
+    BrokerEpoch, BrokerId, CollectTree as _, DirectoryId, MonotonicMs, Offset, Tree as _,
+};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::broker_registration::{
     BrokerRegistrationRequest, BrokerRegistrationResponse,
@@ -119,10 +121,10 @@ impl Controller<'_> {
         sessions: &mut BrokerSessions,
     ) -> Restart {
         let id = existing.id;
-        let unclean = BTreeSet::from_iter(&request.kalda_unclean_topics);
+        let unclean = BTreeSet::of(&request.kalda_unclean_topics);
         let only = request.kalda_unclean_partitions.iter();
         let only: BTreeMap<_, _> =
-            only.map(|it| (it.topic_id, BTreeSet::from_iter(&it.partitions))).collect();
+            only.map(|it| (it.topic_id, BTreeSet::of(&it.partitions))).collect_tree();
         let update = |topic: &TopicImage, index, partition: &PartitionRegistration, rules, ()| {
             let is_clean = request.previous_broker_epoch == existing.epoch.0
                 || !unclean.is_empty() && !unclean.contains(&topic.id)

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use kalda_metadata::Image;
-use kalda_model::{BrokerEpoch, BrokerId, MonotonicMs, Offset};
+use kalda_model::{BrokerEpoch, BrokerId, CollectTree as _, MonotonicMs, Offset};
 
 use crate::disk_space::DiskSpace;
 use crate::longest_log::LogEnds;
@@ -107,8 +107,9 @@ impl BrokerSessions {
             .brokers
             .values()
             .map(|broker| (broker.id, Session::new(broker.epoch, broker.epoch.0, now_ms)))
-            .collect();
-        self.unsettled = in_doubt(image).into_iter().map(|id| (id, Goal::AsRegistered)).collect();
+            .collect_tree();
+        self.unsettled =
+            in_doubt(image).into_iter().map(|id| (id, Goal::AsRegistered)).collect_tree();
     }
 
     /// When to call [`Controller::fence_silent_brokers`](crate::Controller::fence_silent_brokers)

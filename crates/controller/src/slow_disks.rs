@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kalda_metadata::config::broker_key;
 use kalda_metadata::liveness::{DiskId, tolerance_record};
 use kalda_metadata::{Image, PartitionRegistration, TopicImage};
-use kalda_model::{BrokerId, MonotonicMs};
+use kalda_model::{BrokerId, CollectTree as _, MonotonicMs};
 use kalda_protocol::messages::broker_heartbeat::SyncTimes;
 use kalda_protocol::stored::metadata::MetadataRecord;
 
@@ -57,7 +57,7 @@ impl DiskTimes {
         let disks = shared
             .take(SAMPLE_PARTITIONS)
             .flat_map(|it| it.replicas.iter().map(|id| DiskId::of(it, *id)));
-        let mut peers: BTreeSet<DiskId> = disks.collect();
+        let mut peers: BTreeSet<DiskId> = disks.collect_tree();
         peers.retain(|peer| {
             let is_active =
                 image.brokers.get(&peer.broker).is_some_and(|broker| broker.is_active());

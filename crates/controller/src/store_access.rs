@@ -4,7 +4,7 @@
 //! other replica would be eligible.
 
 use kalda_metadata::{ConfigMap, ConfigResource, DISKLESS_ENABLE, TopicImage};
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::stored::metadata::MetadataRecord;
 
@@ -67,7 +67,7 @@ impl Controller<'_> {
         }
         let in_store = SETTINGS.into_iter().flat_map(|name| self.image.topics_with(name));
         let topics: std::collections::BTreeMap<_, _> =
-            in_store.filter(|(_, value)| is_true(value)).map(|(it, _)| (it.id, it)).collect();
+            in_store.filter(|(_, value)| is_true(value)).map(|(it, _)| (it.id, it)).collect_tree();
         let changes = topics.into_values().flat_map(|topic| {
             let rules = TopicRules::new(self).of(topic);
             let in_sync = topic.partitions.iter().filter(move |(_, it)| it.isr.contains(&id));

@@ -13,7 +13,7 @@ use kalda_metadata::topic_rules::{
     MAX_PARTITIONS, MAX_TOPICS, NAMES, PARTITIONS, REPLICAS, TopicRule,
 };
 use kalda_metadata::{ConfigMap, ConfigResource, TopicImage, VIEW_SOURCE, shrink};
-use kalda_model::validate_topic_name;
+use kalda_model::{Tree as _, validate_topic_name};
 use kalda_protocol::ErrorCode;
 
 use crate::{Controller, Refusal};
@@ -95,7 +95,7 @@ impl<'a> Policy<'a> {
         new: &ConfigMap,
     ) -> Result<(), Refusal> {
         let rules = self.rules(name)?;
-        for setting in BTreeSet::from_iter(rules.iter().flat_map(|(_, rule)| rule.settings())) {
+        for setting in BTreeSet::of(rules.iter().flat_map(|(_, rule)| rule.settings())) {
             let old = old.map(|old| self.in_effect(setting, old, replicas));
             check(
                 &rules,

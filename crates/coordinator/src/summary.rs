@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use kalda_model::{Offset, TopicId, WallMs};
+use kalda_model::{CollectTree as _, Offset, TopicId, WallMs};
 use kalda_protocol::stored::consumer_protocol::ConsumerProtocolAssignment;
 use kalda_protocol::stored::decode_versioned_lenient;
 
@@ -123,10 +123,10 @@ impl GroupShard {
         if let Some(group) = self.consumers.get(id) {
             let members = group.state.members.values();
             let partitions = members.flat_map(|member| &member.current.assigned);
-            return partitions.map(|(topic, _)| AssignedTopic::Id(*topic)).collect();
+            return partitions.map(|(topic, _)| AssignedTopic::Id(*topic)).collect_tree();
         }
         if let Some(group) = self.streams.get(id) {
-            return group.state.subscribed().cloned().map(AssignedTopic::Name).collect();
+            return group.state.subscribed().cloned().map(AssignedTopic::Name).collect_tree();
         }
         let assignments = self.groups.get(id).into_iter().flat_map(|group| group.assignments());
         // Connect and others have formats of their own.
@@ -135,6 +135,6 @@ impl GroupShard {
         });
         let topics = decoded.flat_map(|assignment| assignment.assigned_partitions);
         let assigned = topics.filter(|topic| !topic.partitions.is_empty());
-        assigned.map(|topic| AssignedTopic::Name(topic.topic)).collect()
+        assigned.map(|topic| AssignedTopic::Name(topic.topic)).collect_tree()
     }
 }

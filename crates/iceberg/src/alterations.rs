@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::ConsumedRecord;
+use kalda_model::Tree as _;
 use serde::{Deserialize, Serialize};
 
 use crate::schema::decimal;
@@ -54,7 +55,7 @@ impl Shapes {
     pub(crate) fn on_row(&mut self, record: &ConsumedRecord, columns: Columns) {
         let had = self.last(record).into_iter();
         let had = had.flat_map(|last| last.columns.keys().chain(&last.dropped));
-        let dropped = BTreeSet::from_iter(had.filter(|name| !columns.contains_key(*name)).cloned());
+        let dropped = BTreeSet::of(had.filter(|name| !columns.contains_key(*name)).cloned());
         let partition = record.partition.partition;
         self.0.iter_mut().for_each(|shape| _ = shape.partitions.remove(&partition));
         let is_same = |shape: &&mut Shape| shape.columns == columns && shape.dropped == dropped;

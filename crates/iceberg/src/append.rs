@@ -9,6 +9,7 @@ use kalda_client::admin::TopicRef;
 use kalda_client::{Client, ClientBuilder};
 use kalda_extensions::tables::{self, Settings};
 use kalda_inspect::schemas::Schemas;
+use kalda_model::{CollectTree as _, Tree as _};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -469,13 +470,13 @@ impl Reached {
 
     fn on_turn(&mut self, positions: &Positions, unstable: Offsets, now_ms: i64) {
         self.next =
-            Some(positions.iter().map(|(index, at)| (*index, at.next.unwrap_or(0))).collect());
+            Some(positions.iter().map(|(index, at)| (*index, at.next.unwrap_or(0))).collect_tree());
         let open = |(partition, offset): (i32, i64)| {
             let known = self.unstable.get(&partition).filter(|known| known.offset == offset);
             let first_ms = known.map_or(now_ms, |known| known.first_ms);
             (partition, OpenTransaction { partition, offset, first_ms, last_ms: now_ms })
         };
-        self.unstable = unstable.into_iter().map(open).collect();
+        self.unstable = unstable.into_iter().map(open).collect_tree();
     }
 }
 
@@ -556,10 +557,10 @@ async fn create<'a>(
     warehouse.check_is_exclusive(&listed).await?;
     let own = Own::of(wish);
     let (schema, _) = Schema::default().with(own.fields()).map_err(Error::Paused)?;
-    let ends = Offsets::from_iter(logs.iter().map(|(at, log)| (at.partition, log.end)));
+    let ends = Offsets::of(logs.iter().map(|(at, log)| (at.partition, log.end)));
     let mut properties = state::of_new(wish, &ends);
     if wish.settings.rows == tables::Rows::Latest {
-        let mut compacted = Offsets::from_iter(ends.keys().map(|it| (*it, 0)));
+        let mut compacted = Offsets::of(ends.keys().map(|it| (*it, 0)));
         compacted.extend(compaction::ends(client, &wish.source, &ends).await?);
         properties.insert(state::FIRST_COMPACTED.to_owned(), json!(compacted).to_string());
     }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use kalda_model::Tree as _;
 use serde_json::Map;
 
 use crate::files::{FILE_BYTES_MAX, Finished};
@@ -163,7 +164,7 @@ fn summary(kept: &[Manifest], entries: &[Entry]) -> Properties {
         }
     }
     let mut all =
-        Properties::from_iter(figures.into_iter().map(|(name, count)| (name, count.to_string())));
+        Properties::of(figures.into_iter().map(|(name, count)| (name, count.to_string())));
     // A manifest list does not tell the kinds of other programs' deletions apart.
     match kept.iter().any(|it| it.content != 0) {
         true => all.remove("total-position-deletes"),

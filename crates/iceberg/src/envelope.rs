@@ -2,6 +2,7 @@
 //!
 //! <https://debezium.io/documentation/reference/stable/connectors/postgresql.html#postgresql-change-events-value>
 
+use kalda_model::CollectTree as _;
 use kalda_schemas::Schema;
 use kalda_schemas::columns::{Cell, Cells, Columns, Field, Type};
 
@@ -93,7 +94,7 @@ pub(crate) fn source_columns(schema: &Schema, fields: &[Field]) -> Option<altera
     let column = |field: &Field| {
         (field.name.clone(), (type_name(&field.kind), filled.contains(&field.name.as_str())))
     };
-    Some(row_fields(fields)?.iter().map(column).collect())
+    Some(row_fields(fields)?.iter().map(column).collect_tree())
 }
 
 /// An array that is null in an update of PostgreSQL, and may be only large and unchanged. Debezium has no placeholder

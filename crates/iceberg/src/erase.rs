@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use kalda_extensions::state::erasure::{ErasureTarget, Order};
 use kalda_extensions::tables::Name;
 use kalda_inspect::named::standard_spelling;
+use kalda_model::CollectTree as _;
 
 use crate::commit::Change;
 use crate::files::Row;
@@ -136,7 +137,7 @@ impl Erasure {
         let stale = manifests.into_iter().filter(|it| {
             (it.content, it.partition_spec_id) == (0, spec) && it.deleted_files_count > 0
         });
-        let removed = stale.map(|it| it.manifest_path).collect();
+        let removed = stale.map(|it| it.manifest_path).collect_tree();
         let update = Update { properties: table.lasting_rollback(), ..Update::default() };
         table.commit(Change { removed, ..Change::default() }, update).await?;
         let count = state::erased(table, self.order.id);

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use kalda_model::CollectTree as _;
+
 /// The unused manifests of one table.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Grace {
@@ -26,7 +28,7 @@ impl Grace {
     /// Takes all manifests that are unused now. Returns those that have stayed long enough.
     pub(crate) fn due<'a>(&mut self, unused: Vec<&'a String>, now_ms: i64) -> Vec<&'a String> {
         let found = |key: &&String| ((*key).clone(), *self.found_ms.get(*key).unwrap_or(&now_ms));
-        self.found_ms = unused.iter().map(found).collect();
+        self.found_ms = unused.iter().map(found).collect_tree();
         let is_due = |key: &&String| (now_ms - self.found_ms[*key]).max(0) >= self.period_ms;
         unused.into_iter().filter(is_due).collect()
     }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::{Client, OffsetSpec, TopicPartition};
+use kalda_model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
 use crate::Result;
@@ -65,7 +66,7 @@ impl Late {
         };
         let mut ranges = Logs::new();
         for (at, listed) in
-            client.admin().list_offsets(&logs.keys().filter_map(spec).collect()).await?
+            client.admin().list_offsets(&logs.keys().filter_map(spec).collect_tree()).await?
         {
             let end = before.get(&at.partition).and_then(|position| position.next);
             let range = listed?.offset.zip(end).map(|(start, end)| start.0..end);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use kalda_client::consumer::{ConsumedRecord, Consumer, Seek};
 use kalda_client::{Client, CommittedOffset, OffsetSpec, TopicPartition};
 use kalda_extensions::tables::{ERRORS, Errors, TABLE};
+use kalda_model::CollectTree as _;
 use tokio::time::Instant;
 
 use crate::state::{Offsets, Position, Positions};
@@ -67,13 +68,13 @@ pub(crate) async fn logs(
 
 /// The ends of the `logs` that records of open transactions follow, or that have just grown.
 pub(crate) async fn unstable_ends(client: &Client, logs: &Logs) -> Result<Offsets> {
-    let wanted = logs.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
+    let wanted = logs.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect_tree();
     let listed = client.admin().list_offsets(&wanted).await?;
     let unstable = listed.into_iter().filter_map(|(at, listed)| {
         let stable = logs.get(&at)?.end;
         (listed.ok()?.offset?.0 > stable).then_some((at.partition, stable))
     });
-    Ok(unstable.collect())
+    Ok(unstable.collect_tree())
 }
 
 /// The number of offsets that the table lacks, for each partition that has such offsets.
@@ -81,7 +82,7 @@ pub(crate) fn lags(logs: &Logs, positions: &Positions) -> Offsets {
     let next =
         |at: &TopicPartition| positions.get(&at.partition).and_then(|it| it.next).unwrap_or(0);
     let all = logs.iter().map(|(at, log)| (at.partition, log.end - next(at).max(log.start)));
-    all.filter(|it| it.1 > 0).collect()
+    all.filter(|it| it.1 > 0).collect_tree()
 }
 
 /// Compares the last row of each partition with its record, which no other one may follow before the position. A record
@@ -97,7 +98,7 @@ pub(crate) async fn check_is_same(
         let ((offset, _), next) = last(at)?;
         Some((at.clone(), offset.max(log.start)..next.min(log.end))).filter(|it| !it.1.is_empty())
     });
-    let mut reading = Reading::new(client, wanted.collect())?;
+    let mut reading = Reading::new(client, wanted.collect_tree())?;
     let mut same = BTreeSet::new();
     while let Some(records) = reading.next().await? {
         let differs = |it: &&ConsumedRecord| {

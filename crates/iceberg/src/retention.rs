@@ -1,6 +1,7 @@
 //! Removes the rows whose timestamps are older than `iceberg.retention.ms`, also after the topic is deleted.
 
 use kalda_extensions::tables::{Name, Settings};
+use kalda_model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
 use crate::commit::Change;
@@ -46,7 +47,7 @@ impl Retention {
 
     pub(crate) fn as_properties(retention: Option<Self>) -> Properties {
         let text = retention.map(|retention| serde_json::json!(retention).to_string());
-        text.map(|text| (RETENTION.to_owned(), text)).into_iter().collect()
+        text.map(|text| (RETENTION.to_owned(), text)).into_iter().collect_tree()
     }
 }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use kalda_extensions::tables::{ENVELOPE, Envelope, ROWS, Rows, TABLE};
+use kalda_model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
 use crate::metadata::Properties;
@@ -104,7 +105,7 @@ pub(crate) fn of_new(wish: &Wish, ends: &Offsets) -> Properties {
         (SOURCE, &wish.source),
         (SOURCE_ID, &wish.source_id),
     ];
-    let mut all = with(wish, &ends.keys().map(|it| (*it, Position::default())).collect());
+    let mut all = with(wish, &ends.keys().map(|it| (*it, Position::default())).collect_tree());
     all.extend(shape(wish).map(|it| (SHAPE.to_owned(), it)));
     all.extend(Retention::as_properties(Retention::of(&wish.settings)));
     all.insert(FIRST_ENDS.to_owned(), serde_json::json!(ends).to_string());
@@ -159,7 +160,7 @@ pub(crate) fn owed(table: &Table<'_>, logs: &Logs, positions: &Positions) -> Off
         let first = next.max(excused.copied()).unwrap_or(0).max(log.start);
         (first < log.end).then_some((at.partition, first))
     });
-    owed.collect()
+    owed.collect_tree()
 }
 
 /// The number of rows that an order has removed. A writer cannot count a commit whose response is lost.

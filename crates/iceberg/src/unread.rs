@@ -8,6 +8,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use kalda_client::Client;
+use kalda_model::CollectTree as _;
 use kalda_schemas::Defaults;
 use tokio::time::timeout;
 
@@ -42,7 +43,7 @@ impl Unread {
         let backlogs = reading::lags(logs, positions);
         let mut tails = reading::logs(client, &second.topic, logs.len() as i32, positions).await?;
         let lags = reading::lags(&tails, positions);
-        let mut unread = Self { unknown: lags.keys().copied().collect(), ..Self::default() };
+        let mut unread = Self { unknown: lags.keys().copied().collect_tree(), ..Self::default() };
         tails.retain(|at, tail| {
             tail.start = tail.end - lags.get(&at.partition).unwrap_or(&0);
             !tail.is_empty() && !backlogs.contains_key(&at.partition)
@@ -51,7 +52,7 @@ impl Unread {
             let search = unread.search(Reading::new(client, tails)?, converter);
             // The next turn meets the same fault, and reports it.
             if timeout(TIME_MAX, search).await == Ok(Ok(())) {
-                unread.unknown = backlogs.into_keys().collect();
+                unread.unknown = backlogs.into_keys().collect_tree();
             }
         }
         Ok(unread)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_model::{CollectTree as _, Tree as _};
 use tokio::sync::Mutex;
 
 use crate::commit::{Change, SMALL_BYTES};
@@ -136,8 +137,8 @@ impl Table<'_> {
     pub(crate) async fn expire(&mut self, before_ms: i64, grace: &mut Grace) -> Result<Left> {
         let own = format!("{}/", self.directory()?);
         let objects = self.warehouse.bucket.list(&own).await?;
-        let sizes = BTreeMap::from_iter(objects.into_iter().map(|it| (it.key, it.size)));
-        let listed = BTreeSet::from_iter(sizes.keys().cloned());
+        let sizes = BTreeMap::of(objects.into_iter().map(|it| (it.key, it.size)));
+        let listed = BTreeSet::of(sizes.keys().cloned());
         let (expired, kept) = self.snapshots_by_age(before_ms);
         let mut needed = BTreeSet::new();
         self.add_keys(&kept, &mut needed).await?;
@@ -161,16 +162,15 @@ impl Table<'_> {
         let (orphans, foreign): (Vec<_>, Vec<_>) =
             unknown.partition(|key| self.own_end(key).is_some());
         let update = Update {
-            expired: expired.iter().map(|it| it.snapshot_id).collect(),
+            expired: expired.iter().map(|it| it.snapshot_id).collect_tree(),
             ..Update::default()
         };
         if orphans.iter().any(|key| !grace.knows(key)) {
             // Another writer may be about to commit them. After this snapshot, it cannot.
             self.commit(Change::default(), update).await?;
             // A catalog that hides the snapshot before this one may also hide those that have the files.
-            let shown = BTreeSet::from_iter(
-                self.version.metadata.snapshots.iter().map(|it| it.snapshot_id),
-            );
+            let shown =
+                BTreeSet::of(self.version.metadata.snapshots.iter().map(|it| it.snapshot_id));
             if kept.iter().any(|it| !shown.contains(&it.snapshot_id)) {
                 return Ok(Left::History);
             }
@@ -220,7 +220,7 @@ impl Table<'_> {
         all.sort_by_key(|it| it.sequence_number);
         let current = metadata.current().map(|it| it.snapshot_id);
         let heads = metadata.other_refs().map(|it| it.1).chain(current);
-        let held = BTreeSet::from_iter(heads.chain(metadata.retained_by_branches()));
+        let held = BTreeSet::of(heads.chain(metadata.retained_by_branches()));
         let old = all.iter().skip(1).take_while(|it| it.timestamp_ms <= before_ms).count();
         let mut kept = all.split_off(old.max(all.len().saturating_sub(SNAPSHOTS_MAX)));
         kept.extend(all.extract_if(.., |it| held.contains(&it.snapshot_id)));

@@ -12,7 +12,7 @@ use kalda_client::admin::TopicDescription;
 use kalda_client::{
     Admin, Client, ConsumedRecord, Error, ListedOffset, OffsetSpec, TopicPartition,
 };
-use kalda_model::WallMs;
+use kalda_model::{CollectTree as _, WallMs};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -119,7 +119,7 @@ async fn recent_records(
         let (start, end) = (starts.get(at)?.offset, ends.get(at)?.offset?);
         Some((at.partition, start.map_or(0, |start| (end.0 - start.0).max(0))))
     };
-    Ok(led.iter().filter_map(count).collect())
+    Ok(led.iter().filter_map(count).collect_tree())
 }
 
 async fn available(
@@ -128,7 +128,7 @@ async fn available(
     spec: OffsetSpec,
 ) -> BTreeMap<TopicPartition, ListedOffset> {
     let listed = admin.list_offsets_of_leaders(partitions, spec).await;
-    listed.into_iter().filter_map(|(at, listed)| Some((at, listed.ok()?))).collect()
+    listed.into_iter().filter_map(|(at, listed)| Some((at, listed.ok()?))).collect_tree()
 }
 
 /// Records without their values, until a limit is reached.

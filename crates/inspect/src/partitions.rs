@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_client::admin::{PartitionDescription, Reassignment, TopicDescription};
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 
 /// The reassignments in progress.
 pub type Moves = BTreeMap<TopicPartition, Reassignment>;
@@ -126,7 +126,7 @@ pub async fn min_insync(
 ) -> kalda_client::Result<BTreeMap<String, usize>> {
     let names = Vec::from_iter(topics.iter().map(|topic| topic.name.clone()));
     let values = admin.topic_config(&names, "min.insync.replicas").await?.into_iter();
-    Ok(values.filter_map(|(topic, value)| Some((topic, value.parse().ok()?))).collect())
+    Ok(values.filter_map(|(topic, value)| Some((topic, value.parse().ok()?))).collect_tree())
 }
 
 /// The reassignments that [`Replicas::of`] needs for these topics. If the controller does not tell, a replica that

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kalda_client::admin::ProducerState;
 use kalda_client::{Admin, BrokerId, Error, TopicPartition};
+use kalda_model::Tree as _;
 use tokio::time::timeout;
 
 /// After this time, another broker may have become the leader.
@@ -20,8 +21,8 @@ pub async fn at_leaders(
 ) -> Result<BTreeMap<TopicPartition, Vec<ProducerState>>, (TopicPartition, Error)> {
     let (mut by_leader, mut all) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
     let Some(first) = partitions.first() else { return Ok(all) };
-    let wanted = BTreeSet::from_iter(partitions);
-    let topics = Vec::from_iter(BTreeSet::from_iter(wanted.iter().map(|it| it.topic.to_string())));
+    let wanted = BTreeSet::of(partitions);
+    let topics = Vec::from_iter(BTreeSet::of(wanted.iter().map(|it| it.topic.to_string())));
     let topics = admin.describe_topics(&topics).await.map_err(|error| (first.clone(), error))?;
     for topic in topics.into_values().flatten() {
         for partition in &topic.partitions {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::{Admin, Error, OffsetSpec, TopicPartition};
+use kalda_model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
 /// Where the group should continue.
@@ -78,7 +79,7 @@ async fn offsets(
     partitions: &[TopicPartition],
     spec: OffsetSpec,
 ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
-    let specs: BTreeMap<_, _> = partitions.iter().map(|at| (at.clone(), spec)).collect();
+    let specs: BTreeMap<_, _> = partitions.iter().map(|at| (at.clone(), spec)).collect_tree();
     if specs.is_empty() {
         return Ok(BTreeMap::new());
     }

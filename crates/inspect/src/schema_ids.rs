@@ -8,6 +8,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kalda_client::{Client, Record};
+use kalda_model::CollectTree as _;
 use kalda_schemas::{Form, Framed, LIKELY_IDS, Schema, SchemaId, Side, Style, Versions, percent};
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
@@ -144,7 +145,12 @@ impl Origin {
         };
         Self {
             cluster: json["cluster"].as_str().map(str::to_owned),
-            schemas: json["schemas"].as_array().into_iter().flatten().filter_map(schema).collect(),
+            schemas: json["schemas"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(schema)
+                .collect_tree(),
             used: BTreeSet::new(),
         }
     }

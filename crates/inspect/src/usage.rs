@@ -7,7 +7,7 @@ use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, Error};
 use kalda_extensions::calls::usage::{ALL_QUERY, Report, TOPIC_QUERY, TopicReport};
 pub use kalda_extensions::calls::usage::{ClientUse, Role};
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _, Tree as _};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
@@ -140,7 +140,7 @@ impl Survey {
                 "Broker {broker} does not respond, so its readers, writers and sizes are unknown."
             )),
         };
-        BTreeSet::from_iter(replicas).into_iter().filter_map(why).collect()
+        BTreeSet::of(replicas).into_iter().filter_map(why).collect_tree()
     }
 }
 

@@ -10,6 +10,7 @@ mod offsets;
 mod setting;
 mod time;
 mod topic;
+mod tree;
 mod uuid;
 
 pub use alias_producer::AliasTag;
@@ -23,4 +24,5 @@ pub use topic::{
     CLUSTER_METADATA_TOPIC, InvalidTopicName, TOPIC_NAME_LEN_MAX, TopicPartition,
     validate_topic_name,
 };
+pub use tree::{CollectTree, Tree};
 pub use uuid::{ClusterId, DirectoryId, InvalidUuid, TopicId, Uuid};

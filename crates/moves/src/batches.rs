@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kalda_client::config::IsolationLevel;
 use kalda_client::{Admin, BrokerId, TopicPartition, Uuid};
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use kalda_protocol::messages::write_txn_markers::{
     ImportPartition, ImportResult, WriteTxnMarkersRequest,
@@ -78,7 +79,8 @@ pub(crate) async fn fetch(
     };
     let response = admin.connection(leader).await?.call(&request).await?;
     check(response.error_code, None)?;
-    let names: BTreeMap<_, _> = request.topics.iter().map(|it| (it.topic_id, &it.topic)).collect();
+    let names: BTreeMap<_, _> =
+        request.topics.iter().map(|it| (it.topic_id, &it.topic)).collect_tree();
     let mut fetched = BTreeMap::new();
     for topic in response.responses {
         // A version has either the name or the id.

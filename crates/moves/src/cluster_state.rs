@@ -13,6 +13,7 @@ use kalda_client::admin::{
 };
 use kalda_client::{Admin, ErrorCode, OffsetSpec, Uuid};
 use kalda_extensions::state::queue::Progress;
+use kalda_model::{CollectTree as _, Tree as _};
 use kalda_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RestoredScramCredential,
 };
@@ -120,7 +121,7 @@ impl ClusterState {
             let with_lag =
                 with_lag.filter(|(offset, progress)| offset.lag.is_some() && progress.is_empty());
             let wanted =
-                with_lag.map(|(offset, _)| (offset.partition, OffsetSpec::Latest)).collect();
+                with_lag.map(|(offset, _)| (offset.partition, OffsetSpec::Latest)).collect_tree();
             let ends = tokio::time::timeout(ENDS_WAIT, admin.list_offsets(&wanted)).await;
             let ends = ends.ok().and_then(|it| it.ok()).unwrap_or_default();
             for (ShareOffset { partition: name, start_offset, lag, .. }, progress) in
@@ -154,7 +155,7 @@ impl ClusterState {
     /// A state with nothing but the quotas.
     pub(crate) fn of_quotas(quotas: BTreeMap<QuotaEntity, Quotas>) -> Self {
         let named = |entity: QuotaEntity| {
-            entity.into_iter().map(|(part, name)| (part.name().to_owned(), name)).collect()
+            entity.into_iter().map(|(part, name)| (part.name().to_owned(), name)).collect_tree()
         };
         let quotas = quotas.into_iter().map(|(entity, it)| (named(entity), it));
         Self { quotas: quotas.collect(), ..Self::default() }
@@ -189,7 +190,7 @@ impl ClusterState {
         for (resource, settings) in &mut all {
             let mut existing = own_settings(admin, resource, &|_| {}).await?;
             if *resource == defaults() && !settings.is_empty() {
-                existing = static_settings(admin).await?.into_iter().chain(existing).collect();
+                existing = static_settings(admin).await?.into_iter().chain(existing).collect_tree();
             }
             settings.retain(|name, value| {
                 if existing.get(name).is_some_and(|kept| kept != value) {
@@ -202,8 +203,7 @@ impl ClusterState {
         }
         let of_brokers = &mut all[0].1;
         if of_brokers.keys().any(|name| reaches_topics(name)) {
-            let (topics, restored) =
-                (admin.describe_all_topics().await?, BTreeSet::from_iter(restored));
+            let (topics, restored) = (admin.describe_all_topics().await?, BTreeSet::of(restored));
             if let Some(other) = topics.iter().find(|it| {
                 !it.is_internal && it.name != SEGMENTS_TOPIC && !restored.contains(&it.name)
             }) {
@@ -228,7 +228,7 @@ impl ClusterState {
         let existing = quotas(admin).await?;
         for (named, quotas) in &self.quotas {
             let part = |part: QuotaPart| Some((part, named.get(part.name())?.clone()));
-            let entity: QuotaEntity = QUOTA_PARTS.into_iter().filter_map(part).collect();
+            let entity: QuotaEntity = QUOTA_PARTS.into_iter().filter_map(part).collect_tree();
             let is_new = |name: &str| existing.get(&entity).is_none_or(|it| !it.contains_key(name));
             let new = quotas.iter().filter(|(name, _)| is_new(name));
             let changes: Vec<_> = new.map(|(name, value)| (name.clone(), Some(*value))).collect();

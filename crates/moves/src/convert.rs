@@ -8,6 +8,7 @@ use kalda_client::admin::{
 use kalda_client::{Admin, BrokerId, ErrorCode, TopicPartition};
 use kalda_extensions::conflicts::Feature;
 use kalda_inspect::wait::Wait;
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest,
 };
@@ -56,7 +57,7 @@ pub async fn topics_to_convert(admin: &Admin, notes: Notes<'_>) -> Result<BTreeS
     let degraded = all.filter(|it| !it.partitions.iter().all(is_in_sync)).map(|it| it.name);
     let mut overrides = admin.topic_overrides(&Vec::from_iter(degraded)).await?;
     overrides.retain(|_, settings| settings.iter().any(|(name, _)| name == SETTING));
-    Ok(reported.chain(diskless.into_keys()).chain(overrides.into_keys()).collect())
+    Ok(reported.chain(diskless.into_keys()).chain(overrides.into_keys()).collect_tree())
 }
 
 /// Makes the topics ordinary ones, and waits until every replica has all records on its disk.
@@ -107,7 +108,8 @@ fn say(awaited: String, said: &mut String, notes: Notes<'_>) {
 async fn report_all(admin: &Admin) -> Result<Census> {
     let (topics, kinds) = (admin.describe_all_topics().await?, kinds::all(admin).await?);
     let live = live(admin).await?;
-    let reported = report(admin, &live, &topics.iter().map(|it| it.name.clone()).collect()).await?;
+    let reported =
+        report(admin, &live, &topics.iter().map(|it| it.name.clone()).collect_tree()).await?;
     for topic in &topics {
         // A view is described with the replicas of its source, and a topic with hidden settings may be a view.
         let has_logs =
@@ -153,7 +155,7 @@ async fn live(admin: &Admin) -> Result<Vec<BrokerId>> {
 async fn describe(admin: &Admin, topics: &BTreeSet<String>) -> Result<Vec<TopicDescription>> {
     let mut described = admin.describe_all_topics().await?;
     described.retain(|it| topics.contains(&it.name));
-    let listed = described.iter().map(|it| it.name.clone()).collect();
+    let listed = described.iter().map(|it| it.name.clone()).collect_tree();
     for name in topics.difference(&listed) {
         match admin.describe_topic(&name.as_str().into(), i32::MAX).await {
             Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {

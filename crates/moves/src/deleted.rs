@@ -8,7 +8,7 @@ use kalda_client::admin::GroupListing;
 use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::state::deleted::{Head, KeptLog, Partition, QUERY, Report, Selection, text};
 use kalda_inspect::wait::Wait;
-use kalda_model::TopicId;
+use kalda_model::{CollectTree as _, TopicId, Tree as _};
 use kalda_protocol::messages::delete_topics::{
     DeleteTopicsRequest, DeletedTopicStep, KeptPartition,
 };
@@ -148,9 +148,9 @@ impl Deleted {
         let own = Selection::Id(id.clone());
         let _failed =
             reports_when(admin, &own, 6 * PATIENCE, |all| !all.values().any(has_it)).await;
-        let (mut ends, mut wait) = (BTreeMap::from_iter(ends), Wait::for_records([name]));
+        let (mut ends, mut wait) = (BTreeMap::of(ends), Wait::for_records([name]));
         loop {
-            let asked = ends.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
+            let asked = ends.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect_tree();
             let served =
                 admin.with_timeout(PATIENCE).list_offsets(&asked).await.unwrap_or_default();
             ends.retain(
@@ -176,7 +176,7 @@ impl Deleted {
         let cut =
             (0..).zip(&self.partitions).filter(|(_, left)| matches!(left, Remains::Part { .. }));
         let ends = cut.map(|(index, left)| (TopicPartition::new(name, index), left.end()));
-        let (ends, mut outcomes) = (BTreeMap::from_iter(ends), Vec::new());
+        let (ends, mut outcomes) = (BTreeMap::of(ends), Vec::new());
         if ends.is_empty() {
             return Ok(outcomes);
         }
@@ -250,14 +250,14 @@ pub async fn list(admin: &Admin) -> Result<Vec<Deleted>> {
 /// # Errors
 /// The cluster fails.
 pub async fn named(admin: &Admin, names: &[&str]) -> Result<Vec<Deleted>> {
-    let selection = Selection::Names(names.iter().map(ToString::to_string).collect());
+    let selection = Selection::Names(names.iter().map(ToString::to_string).collect_tree());
     select(admin, &selection).await
 }
 
 async fn select(admin: &Admin, selection: &Selection) -> Result<Vec<Deleted>> {
     // A broker that has not seen a deletion yet would seem to lack the logs.
     let reports = reports_when(admin, selection, PATIENCE, agree).await?;
-    let topics = BTreeMap::from_iter(reports.values().flat_map(|report| &report.topics));
+    let topics = BTreeMap::of(reports.values().flat_map(|report| &report.topics));
     let deleted = topics.into_iter().filter_map(|(id, (head, partitions))| {
         let remains = (0..).zip(partitions).map(|(index, partition)| {
             let log_at = |broker| reports.get(&broker)?.logs.get(id)?.get(&index).copied();
@@ -265,8 +265,10 @@ async fn select(admin: &Admin, selection: &Selection) -> Result<Vec<Deleted>> {
                 reports.get(&broker).is_some_and(|report| report.topics.contains_key(id))
             })
         });
-        let brokers =
-            partitions.iter().flat_map(|partition| partition.replicas.iter().copied()).collect();
+        let brokers = partitions
+            .iter()
+            .flat_map(|partition| partition.replicas.iter().copied())
+            .collect_tree();
         Some(Deleted {
             id: id.parse().ok()?,
             head: head.clone(),
@@ -288,7 +290,7 @@ async fn rewind(
     let id = &group.group_id;
     if group.group_type.eq_ignore_ascii_case("share") {
         let starts = admin.list_share_group_starts(id).await?.into_iter();
-        let beyond = BTreeMap::from_iter(starts.filter_map(|start| {
+        let beyond = BTreeMap::of(starts.filter_map(|start| {
             let end = *ends.get(&start.partition)?;
             (start.start_offset? > end).then_some((start.partition, end))
         }));
@@ -342,7 +344,7 @@ async fn reports(admin: &Admin, selection: &Selection) -> Result<BTreeMap<i32, R
     if let Some((_, Err(error))) = silent.into_iter().next().filter(|_| responded.is_empty()) {
         return Err(error);
     }
-    Ok(responded.into_iter().filter_map(|(id, report)| Some((id, report.ok()??))).collect())
+    Ok(responded.into_iter().filter_map(|(id, report)| Some((id, report.ok()??))).collect_tree())
 }
 
 /// All pages of a broker's report. `None` if the broker does not know the call.

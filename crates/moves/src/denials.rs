@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use kalda_client::admin::{Acl, Operation, PatternKind, Permission, ResourceKind};
 use kalda_client::{Admin, ErrorCode};
 use kalda_extensions::calls::copies;
+use kalda_model::Tree as _;
 
 use crate::error::refuse;
 use crate::query::{self, Facts, Query};
@@ -70,9 +71,7 @@ pub fn new_readers<'a>(acls: &'a [Acl], names: Names<'a>) -> BTreeSet<String> {
             acl.permission == Permission::Allow
                 && matches!(acl.operation, Operation::Read | Operation::All)
         };
-        BTreeSet::from_iter(
-            of_topic(acls, topic).filter(reads).map(|acl| acl.principal.to_string()),
-        )
+        BTreeSet::of(of_topic(acls, topic).filter(reads).map(|acl| acl.principal.to_string()))
     };
     let (old, mut new) = (readers(names.original), readers(names.copy));
     new.retain(|principal| !old.contains(principal) && !old.contains("User:*"));
@@ -103,7 +102,7 @@ impl Denials {
     /// # Errors
     /// The user may not create ACLs, or the cluster fails.
     pub async fn create(&self, target: &Admin, notes: Notes<'_>) -> Result<()> {
-        let copies = BTreeSet::from_iter(self.0.iter().map(|acl| &*acl.name));
+        let copies = BTreeSet::of(self.0.iter().map(|acl| &*acl.name));
         let copies = Vec::from_iter(copies).join(", ");
         for some in self.0.chunks(cluster_state::CHANGES_MAX) {
             match target.create_acls(some).await {

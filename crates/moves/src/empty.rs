@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kalda_client::admin::{TopicDescription, TopicRef};
 use kalda_client::config::IsolationLevel;
 use kalda_client::{Admin, OffsetSpec};
-use kalda_model::{BrokerId, TopicId, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, TopicId, TopicPartition, Tree as _};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
@@ -38,7 +38,7 @@ impl Emptying {
             return stop(&format!("partition {} has no leader", it.index));
         }
         let all = topic.partitions.iter().map(|it| TopicPartition::new(name, it.index));
-        let specs = all.map(|at| (at, OffsetSpec::Latest)).collect();
+        let specs = all.map(|at| (at, OffsetSpec::Latest)).collect_tree();
         let ends = offsets(admin, &specs, IsolationLevel::ReadUncommitted).await?;
         let stable = offsets(admin, &specs, IsolationLevel::ReadCommitted).await?;
         // DeleteRecords takes only a name, so the id is compared as late as possible.
@@ -70,15 +70,14 @@ impl Emptying {
     /// A partition fails. The text says how many are emptied.
     pub async fn perform(self, admin: &Admin) -> Result<()> {
         let (Self { topic, ends }, mut requests) = (&self, JoinSet::new());
-        for leader in BTreeSet::from_iter(topic.partitions.iter().filter_map(|it| it.leader)) {
+        for leader in BTreeSet::of(topic.partitions.iter().filter_map(|it| it.leader)) {
             let led = topic.partitions.iter().filter(|it| it.leader == Some(leader));
             let led = led
                 .filter_map(|it| ends.get_key_value(&TopicPartition::new(&*topic.name, it.index)));
             requests.spawn(delete_at(admin.clone(), BrokerId(leader), request(&topic.name, led)));
         }
         // What fails here is repeated below, which finds a new leader or reports the error.
-        let emptied =
-            BTreeSet::from_iter(requests.join_all().await.into_iter().flatten().flatten());
+        let emptied = BTreeSet::of(requests.join_all().await.into_iter().flatten().flatten());
         let left = ends.iter().filter(|(at, _)| !emptied.contains(&at.partition));
         for (done, (at, end)) in (emptied.len()..).zip(left) {
             let happened = format!(
@@ -115,7 +114,7 @@ async fn delete_at(
     Ok(results
         .filter(|it| it.error_code == ErrorCode::None.code())
         .map(|it| it.partition_index)
-        .collect())
+        .collect_tree())
 }
 
 /// An offset for each of the partitions, or an error.

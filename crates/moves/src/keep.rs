@@ -12,6 +12,7 @@ use std::str::FromStr;
 
 use kalda_client::Boxed;
 use kalda_extensions::state::shrink;
+use kalda_model::CollectTree as _;
 use kalda_records::BatchIter;
 
 use crate::error::refuse;
@@ -112,7 +113,7 @@ impl Repository {
             let is_in_question =
                 |number| number == newest || oldest.is_some_and(|oldest| number <= oldest);
             let (mut staying, mut removed, mut held) = (Staying::default(), Vec::new(), Vec::new());
-            for number in &oldest.into_iter().chain([newest]).collect::<BTreeSet<_>>() {
+            for number in &oldest.into_iter().chain([newest]).collect_tree::<BTreeSet<_>>() {
                 staying.add(self.manifest(*number).await?);
             }
             for &backup in old.iter().rev() {
@@ -151,7 +152,7 @@ impl Repository {
     /// It is the newest one, or the store fails.
     pub async fn remove(&self, number: u64) -> Result<()> {
         let (before, next) = self.check_removal(number).await?;
-        let used = self.manifest(next).await?.pieces().map(|piece| piece.pack).collect();
+        let used = self.manifest(next).await?.pieces().map(|piece| piece.pack).collect_tree();
         // The backup before it uses all older packs that it uses.
         self.delete_manifest(number).await?;
         self.delete_packs(|it| before < it && it <= number, &used).await
@@ -209,7 +210,7 @@ impl Repository {
         is_in_question: impl Fn(u64) -> bool,
         used: &BTreeSet<Pack>,
     ) -> Result<()> {
-        let used: BTreeSet<_> = used.iter().map(|pack| pack.key()).collect();
+        let used: BTreeSet<_> = used.iter().map(|pack| pack.key()).collect_tree();
         for (number, object) in self.packs().await? {
             if is_in_question(number) && !used.contains(&object.key) {
                 self.delete(&object.key).await?;

@@ -10,7 +10,7 @@ use kalda_extensions::settings::{
 };
 use kalda_extensions::state::{mirror, shrink};
 use kalda_extensions::tables;
-use kalda_model::Uuid;
+use kalda_model::{CollectTree as _, Uuid};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use kalda_protocol::messages::metadata::MetadataRequest;
@@ -116,7 +116,7 @@ async fn all_from_one_broker(admin: &Admin) -> Result<BTreeMap<String, Kind>> {
         for result in results.filter(|it| it.error_code == ErrorCode::None.code()) {
             let Some(kind) = all.get_mut(&result.resource_name) else { continue };
             let values = result.configs.into_iter().filter_map(|it| Some((it.name, it.value?)));
-            kind.settings = Some(values.collect());
+            kind.settings = Some(values.collect_tree());
         }
     }
     link(&mut all);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kalda_client::admin::{ProducerState, TopicDescription};
 use kalda_client::{Admin, BrokerId, Connection, OffsetSpec, TopicPartition, Uuid};
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::fetch::PartitionData;
 use parking_lot::Mutex;
 
@@ -32,7 +33,7 @@ impl Leaders {
         let leaders = topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| ((topic.id, partition.index), partition.leader))
         });
-        *self.known.lock() = leaders.collect();
+        *self.known.lock() = leaders.collect_tree();
         Ok(topics)
     }
 
@@ -70,7 +71,7 @@ impl Leaders {
                 let named = |index| (TopicPartition::new(topic.name.as_str(), index), spec);
                 topic.partitions.iter().map(move |partition| named(partition.index))
             });
-            match self.list(wanted.collect()).await {
+            match self.list(wanted.collect_tree()).await {
                 Ok(offsets) => return Ok(offsets),
                 Err(error) => retries.after(error).await?,
             }

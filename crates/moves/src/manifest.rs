@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_extensions::state::life::Stamp;
+use kalda_model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster_state::ClusterState;
@@ -135,7 +136,7 @@ impl Manifest {
     }
 
     pub(crate) fn by_id(&self) -> BTreeMap<(&str, &str), &Topic> {
-        self.topics.iter().map(|topic| (topic.identity(), topic)).collect()
+        self.topics.iter().map(|topic| (topic.identity(), topic)).collect_tree()
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_extensions::state::life::{self, Life, Relation, Stamp};
+use kalda_model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{refuse, waiting_for};
@@ -53,7 +54,7 @@ pub async fn take_over(admin: &Admin, repository: &Repository) -> Result<TakenOv
     let (numbers, mut taken) = (repository.numbers().await?, TakenOver::default());
     if let Some(last) = repository.last_with_topics(&numbers).await? {
         let topics = admin.describe_all_topics().await?;
-        let here: BTreeSet<_> = topics.iter().map(|it| it.name.as_str()).collect();
+        let here: BTreeSet<_> = topics.iter().map(|it| it.name.as_str()).collect_tree();
         let saved = match repository.manifest(last.number).await {
             Err(Error::Damaged { .. }) => Vec::new(),
             read => read?.topics,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use indexmap::IndexMap;
 use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Admin, Consumer, OffsetSpec, Record, Result, Seek, TopicPartition};
+use kalda_model::Tree as _;
 
 use crate::shrink::Partitioner;
 
@@ -84,7 +85,7 @@ impl KeySample {
             let (start, end) = (starts.get(at)?.offset?.0, ends.get(at)?.offset?.0);
             (start < end).then_some((at, start.max(end - SAMPLE_OFFSETS)..end))
         });
-        let ranges = BTreeMap::from_iter(ranges.take(SAMPLE_PARTITIONS));
+        let ranges = BTreeMap::of(ranges.take(SAMPLE_PARTITIONS));
         consumer.assign(ranges.keys().copied().cloned());
         ranges.iter().try_for_each(|(at, range)| consumer.seek(at, Seek::Offset(range.start)))?;
         let mut bytes = 0;

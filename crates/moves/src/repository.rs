@@ -19,6 +19,7 @@ use bytes::Bytes;
 use kalda_bucket::{Bucket, BucketError, Buckets, Location, Object};
 use kalda_client::Properties;
 use kalda_env::{OsRng, Rng};
+use kalda_model::CollectTree as _;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -241,7 +242,7 @@ impl Repository {
 
     /// The size of each pack, by key.
     pub(crate) async fn pack_sizes(&self) -> Result<BTreeMap<String, u64>> {
-        Ok(self.packs().await?.into_iter().map(|(_, it)| (it.key, it.size)).collect())
+        Ok(self.packs().await?.into_iter().map(|(_, it)| (it.key, it.size)).collect_tree())
     }
 
     /// The newest of these backups that has a topic.

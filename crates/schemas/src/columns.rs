@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_model::CollectTree as _;
+
 use crate::avro::columns::Step;
 use crate::limits::{self, VALUES_MAX};
 use crate::{Parsed, Schema};
@@ -193,7 +195,7 @@ impl Schema {
         let skipped = usize::from(!matches!(early.root, Type::Struct(_)));
         let paths =
             find(&early.fields).into_iter().flat_map(|path| [Vec::new(), path[skipped..].to_vec()]);
-        self.columns_of(message, Some(paths.collect()))
+        self.columns_of(message, Some(paths.collect_tree()))
     }
 
     fn columns_of(&self, message: usize, early: Option<Paths>) -> Result<Columns, String> {

@@ -4,6 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_json::{Json, Value};
+use kalda_model::Tree as _;
 
 use crate::limits::{DEPTH_MAX, Steps};
 use crate::{Parsed, Schema};
@@ -153,12 +154,12 @@ impl Defaults {
         }
         // A field that the version still has was not renamed.
         let present =
-            BTreeSet::from_iter(version.fields.keys().map(|name| self.first_name(name).to_owned()));
+            BTreeSet::of(version.fields.keys().map(|name| self.first_name(name).to_owned()));
         let numbered = self.fields.iter().filter_map(|(name, field)| match field.identity {
             Identity::Number(number) => Some((number, name.clone())),
             Identity::Name | Identity::Aliases(_) => None,
         });
-        let numbered = BTreeMap::from_iter(numbered);
+        let numbered = BTreeMap::of(numbered);
         let mut merged = BTreeSet::new();
         for (name, field) in version.fields {
             let earlier = match &field.identity {

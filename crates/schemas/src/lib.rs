@@ -33,6 +33,8 @@ pub use json_schema::Sample;
 pub use limits::{IMPORTS_MAX, SCHEMA_BYTES_MAX};
 pub use slot::{Slot, Takes};
 
+use kalda_model::CollectTree as _;
+
 use avro::Avro;
 use json_schema::JsonSchema;
 use protobuf::Protobuf;
@@ -194,7 +196,7 @@ impl Schema {
     #[must_use]
     pub fn field_numbers(&self) -> BTreeMap<String, u64> {
         match &self.0 {
-            Parsed::Protobuf(schema) => schema.field_numbers().collect(),
+            Parsed::Protobuf(schema) => schema.field_numbers().collect_tree(),
             Parsed::Avro(_) | Parsed::Json(_) => BTreeMap::new(),
         }
     }

@@ -117,6 +117,7 @@ const BESIDE: &[(&str, &[&str])] = &[
         "kalda-iceberg",
         &[
             "kalda-extensions",
+            "kalda-model",
             "kalda-env",
             "kalda-bucket",
             "kalda-records",

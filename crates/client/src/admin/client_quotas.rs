@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, EntityData, OpData, RequestEntryData,
 };
@@ -85,7 +86,7 @@ impl Admin {
                     Some((QuotaPart::from_name(&part.entity_type)?, part.entity_name))
                 });
                 let values = entry.values.into_iter().map(|value| (value.key, value.value));
-                (parts.collect(), values.collect())
+                (parts.collect_tree(), values.collect_tree())
             });
             Ok(entries.collect())
         })

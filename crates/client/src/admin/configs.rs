@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
@@ -282,7 +282,7 @@ impl Admin {
         key: &str,
     ) -> Result<BTreeMap<String, String>> {
         let all = self.config_values(ResourceType::Topic, topics, &[key]).await?.into_iter();
-        Ok(all.filter_map(|(topic, mut values)| Some((topic, values.remove(key)?))).collect())
+        Ok(all.filter_map(|(topic, mut values)| Some((topic, values.remove(key)?))).collect_tree())
     }
 
     /// The values of some configs for each of these topics or groups. Those that the broker refuses are left out.
@@ -310,9 +310,9 @@ impl Admin {
             let described = response.results.into_iter().filter(|result| result.error_code == 0);
             let values = described.map(|result| {
                 let values = result.configs.into_iter().filter_map(|it| Some((it.name, it.value?)));
-                (result.resource_name, values.collect())
+                (result.resource_name, values.collect_tree())
             });
-            Ok(values.collect())
+            Ok(values.collect_tree())
         })
         .await
     }

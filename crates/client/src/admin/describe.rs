@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 use kalda_protocol::ApiKey;
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 use kalda_protocol::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
@@ -158,8 +158,10 @@ impl Admin {
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, ReplicaLogDirs>> {
         let described = self.describe_log_dirs(&[broker]).await?;
-        let mut places: BTreeMap<TopicPartition, ReplicaLogDirs> =
-            partitions.iter().map(|partition| (partition.clone(), Default::default())).collect();
+        let mut places: BTreeMap<TopicPartition, ReplicaLogDirs> = partitions
+            .iter()
+            .map(|partition| (partition.clone(), Default::default()))
+            .collect_tree();
         for directory in described.into_values().flatten() {
             for replica in directory.replicas {
                 let Some(place) = places.get_mut(&replica.partition) else { continue };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 use kalda_protocol::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 
 use super::Admin;
@@ -137,11 +137,11 @@ impl Admin {
                     return Err(error);
                 }
                 let all = levels.keys().map(|name| (name.clone(), Err(error.clone())));
-                return Ok(all.collect());
+                return Ok(all.collect_tree());
             }
             // From version 2 on a successful response lists no features.
             let mut outcomes: BTreeMap<String, Result<()>> =
-                levels.keys().map(|name| (name.clone(), Ok(()))).collect();
+                levels.keys().map(|name| (name.clone(), Ok(()))).collect_tree();
             for result in response.results {
                 let outcome = Error::check(result.error_code, result.error_message);
                 outcomes.insert(result.feature, outcome);

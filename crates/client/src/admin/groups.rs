@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 use kalda_protocol::messages::consumer_group_describe::{self, ConsumerGroupDescribeRequest};
 use kalda_protocol::messages::delete_groups::DeleteGroupsRequest;
 use kalda_protocol::messages::describe_groups::{
@@ -300,7 +300,7 @@ impl Admin {
                 let exists = (0..count).contains(&partition.partition);
                 exists.then(|| (partition.clone(), self.cluster.leader(partition).is_some()))
             });
-            Ok(known.collect())
+            Ok(known.collect_tree())
         })
         .await
     }

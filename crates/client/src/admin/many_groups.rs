@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 use kalda_protocol::messages::consumer_group_describe::ConsumerGroupDescribeRequest;
 use kalda_protocol::messages::describe_groups::DescribeGroupsRequest;
 use kalda_protocol::messages::find_coordinator::FindCoordinatorRequest;
@@ -94,7 +94,7 @@ impl Admin {
             let is_silence = |error: &Error| error.code().is_none() || error.is_retriable();
             silence = listed.as_ref().err().cloned().filter(is_silence);
             let listed =
-                listed.map(|all| all.into_iter().map(|(at, it)| (at, it.offset)).collect());
+                listed.map(|all| all.into_iter().map(|(at, it)| (at, it.offset)).collect_tree());
             all.insert(group.clone(), listed);
         }
         all

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::{Offset, TopicPartition};
+use kalda_model::{CollectTree as _, Offset, TopicPartition};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
@@ -56,7 +56,7 @@ impl Admin {
         isolation: IsolationLevel,
     ) -> Result<BTreeMap<TopicPartition, Result<ListedOffset>>> {
         let topics: std::collections::BTreeSet<String> =
-            specs.keys().map(|partition| partition.topic.to_string()).collect();
+            specs.keys().map(|partition| partition.topic.to_string()).collect_tree();
         let topics: Vec<String> = topics.into_iter().collect();
         self.with_retries("listOffsets", async || {
             self.cluster.refresh(Some(topics.clone()), AutoCreate::Forbidden).await?;
@@ -88,7 +88,7 @@ impl Admin {
             let admin = self.clone();
             asked.spawn(async move { admin.list_offsets_of_leader(specs).await });
         }
-        asked.join_all().await.into_iter().flatten().collect()
+        asked.join_all().await.into_iter().flatten().collect_tree()
     }
 
     async fn list_offsets_of_leader(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::{BrokerId, CLUSTER_METADATA_TOPIC, Uuid};
+use kalda_model::{BrokerId, CLUSTER_METADATA_TOPIC, CollectTree as _, Uuid};
 use kalda_protocol::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
 use kalda_protocol::messages::describe_quorum::{
     DescribeQuorumRequest, ReplicaState, RequestPartitionData, RequestTopicData,
@@ -97,7 +97,7 @@ impl Admin {
                 high_watermark: part.high_watermark,
                 voters: part.current_voters.into_iter().map(replica).collect(),
                 observers: part.observers.into_iter().map(replica).collect(),
-                endpoints: endpoints.collect(),
+                endpoints: endpoints.collect_tree(),
             })
         })
         .await

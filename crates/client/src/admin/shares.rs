@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use kalda_protocol::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
     AlterShareGroupOffsetsRequestTopic,
@@ -193,7 +193,7 @@ impl Admin {
     ) -> Result<()> {
         let plain =
             offsets.iter().map(|(partition, start)| (partition.clone(), (*start, Bytes::new())));
-        self.alter_share_group_progress(group, &plain.collect()).await
+        self.alter_share_group_progress(group, &plain.collect_tree()).await
     }
 
     /// The same, with what [`Self::list_share_group_progress`] has returned. Apache Kafka stores only the offsets.
@@ -256,7 +256,7 @@ impl Admin {
             let result = |it: kalda_protocol::messages::delete_share_group_offsets::DeleteShareGroupOffsetsResponseTopic| {
                 (it.topic_name, Error::check(it.error_code, it.error_message))
             };
-            Ok(results.map(result).collect())
+            Ok(results.map(result).collect_tree())
         })
         .await
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use kalda_protocol::messages::streams_group_describe::{
     DescribedGroup, Member, StreamsGroupDescribeRequest, Subtopology,
 };
@@ -30,13 +30,13 @@ impl StreamsGroupDescription {
     /// The topics that the application reads and does not write itself.
     #[must_use]
     pub fn input_topics(&self) -> BTreeSet<&str> {
-        self.subtopologies().flat_map(|it| &it.source_topics).map(String::as_str).collect()
+        self.subtopologies().flat_map(|it| &it.source_topics).map(String::as_str).collect_tree()
     }
 
     /// All topics that the application reads.
     #[must_use]
     pub fn source_topics(&self) -> BTreeSet<&str> {
-        self.subtopologies().flat_map(sources).collect()
+        self.subtopologies().flat_map(sources).collect_tree()
     }
 
     /// The topics that the coordinator has created for the application.
@@ -46,7 +46,7 @@ impl StreamsGroupDescription {
         let topics = self
             .subtopologies()
             .flat_map(|it| it.repartition_source_topics.iter().chain(&it.state_changelog_topics));
-        topics.map(|topic| topic.name.as_str()).filter(|name| !inputs.contains(name)).collect()
+        topics.map(|topic| topic.name.as_str()).filter(|name| !inputs.contains(name)).collect_tree()
     }
 
     /// The partitions that the active tasks of a member read.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::Uuid;
+use kalda_model::{CollectTree as _, Uuid};
 use kalda_protocol::messages::create_partitions::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
 };
@@ -274,7 +274,7 @@ impl Admin {
                     let topic = metadata.topic(name)?;
                     Some((name.clone(), topic.partition_count()))
                 };
-                topics.iter().filter_map(count).collect()
+                topics.iter().filter_map(count).collect_tree()
             }))
         })
         .await
@@ -384,7 +384,7 @@ impl Admin {
             let (name, checked) = (topic.name.clone()?, Error::check(topic.error_code, None));
             Some((name, checked.and_then(|()| from_metadata(topic))))
         });
-        Ok(described.collect())
+        Ok(described.collect_tree())
     }
 
     /// The brokers, as they advertise themselves.

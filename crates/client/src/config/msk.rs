@@ -6,6 +6,7 @@
 #[cfg(feature = "msk")]
 mod token;
 
+use kalda_model::CollectTree as _;
 use kalda_security::SecurityProtocol;
 use kalda_security::jaas::{JaasConfig, LoginModule};
 
@@ -79,7 +80,7 @@ impl Iam {
         let variables = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
-        token::signer(self.profile.as_deref(), &variables.collect(), servers)
+        token::signer(self.profile.as_deref(), &variables.collect_tree(), servers)
     }
 
     #[cfg(not(feature = "msk"))]

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use kalda_model::CollectTree as _;
+
 use super::{ConfigError, providers};
 
 /// Settings by key.
@@ -55,7 +57,7 @@ impl Properties {
     pub fn resolve(&mut self) -> Result<(), ConfigError> {
         const KEY: &str = "config.providers";
         if self.get(KEY).is_some_and(|providers| !providers.trim().is_empty()) {
-            let environment = std::env::vars().collect();
+            let environment = std::env::vars().collect_tree();
             providers::resolve(&mut self.0, &environment).map_err(ConfigError::new)?;
             self.remove(KEY);
         }

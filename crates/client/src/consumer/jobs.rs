@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 use kalda_net::task::boxed;
 use kalda_protocol::ErrorCode;
 use tokio::time::Instant;
@@ -73,7 +73,7 @@ impl Consumer {
 
     fn start_refresh(&mut self) {
         let topics: BTreeSet<String> =
-            self.assigned.keys().map(|partition| partition.topic.to_string()).collect();
+            self.assigned.keys().map(|partition| partition.topic.to_string()).collect_tree();
         let topics = Some(topics.into_iter().collect());
         let (cluster, auto_create) = (Arc::clone(&self.cluster), self.auto_create());
         (self.needs_refresh, self.is_refreshing) = (false, true);
@@ -93,7 +93,7 @@ impl Consumer {
                 let spec = assigned.position.spec()?;
                 self.cluster.leader(partition).map(|_| (partition.clone(), spec))
             })
-            .collect();
+            .collect_tree();
         if specs.is_empty() {
             return;
         }
@@ -114,14 +114,14 @@ impl Consumer {
             let is_read = !self.is_resting(&fetched.partition);
             is_read.then(|| assigned.replica(now).unwrap_or(leader.id))
         };
-        self.buffered.iter().filter_map(node).collect()
+        self.buffered.iter().filter_map(node).collect_tree()
     }
 
     fn start_fetches(&mut self) {
         let now = Instant::now();
         let full = self.nodes_with_buffered(now);
         let buffered: BTreeSet<&TopicPartition> =
-            self.buffered.iter().map(|fetched| &fetched.partition).collect();
+            self.buffered.iter().map(|fetched| &fetched.partition).collect_tree();
         let mut by_node: BTreeMap<BrokerId, Fetch> = BTreeMap::new();
         let (mut checks, mut replaced) = (Checks::new(), None);
         for (partition, assigned) in &self.assigned {
@@ -235,7 +235,7 @@ impl Consumer {
             return self.on_error(error);
         }
         metrics::start(&self.cluster);
-        let topics: BTreeSet<&str> = self.assigned.keys().map(|p| &*p.topic).collect();
+        let topics: BTreeSet<&str> = self.assigned.keys().map(|p| &*p.topic).collect_tree();
         let failed = topics.into_iter().find_map(|topic| {
             let code = self.cluster.with_metadata(|metadata| metadata.topic_error(topic))?;
             Some((topic.to_owned(), code))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use parking_lot::Mutex;
 
 use super::Consumer;
@@ -101,7 +101,7 @@ impl Consumer {
         partitions: &[TopicPartition],
         spec: OffsetSpec,
     ) -> Result<BTreeMap<TopicPartition, ListedOffset>> {
-        let specs = partitions.iter().map(|partition| (partition.clone(), spec)).collect();
+        let specs = partitions.iter().map(|partition| (partition.clone(), spec)).collect_tree();
         // A broker serves the requests of a connection in order, and holds a Fetch until it has records.
         let cluster = match self.fetching.is_empty() {
             true => &self.cluster,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::Uuid;
+use kalda_model::{CollectTree as _, Uuid};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
 
@@ -47,7 +47,7 @@ impl Session {
             let key = move |index| (topic.topic.clone(), topic.topic_id, index);
             topic.partitions.into_iter().map(move |it| (key(it.partition), it))
         });
-        let wanted: BTreeMap<Key, FetchPartition> = partitions.collect();
+        let wanted: BTreeMap<Key, FetchPartition> = partitions.collect_tree();
         let is_new = self.id == 0;
         if is_new && wanted.len() < PARTITIONS_MIN {
             request.session_epoch = WITHOUT;

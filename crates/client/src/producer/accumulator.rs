@@ -13,7 +13,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kalda_model::{BrokerId, MonotonicMs, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, MonotonicMs, TopicPartition};
 use kalda_records::{BATCH_OVERHEAD, BatchOptions, sequence_plus};
 
 use super::Record;
@@ -312,7 +312,7 @@ impl Accumulator {
     }
 
     fn in_turn(&self, partitions: &[TopicPartition]) -> Vec<TopicPartition> {
-        let mut sorted: BTreeSet<&TopicPartition> = partitions.iter().collect();
+        let mut sorted: BTreeSet<&TopicPartition> = partitions.iter().collect_tree();
         let Some(last) = &self.last_drained else { return sorted.into_iter().cloned().collect() };
         let after: Vec<_> = sorted
             .range::<TopicPartition, _>((Bound::Excluded(last), Bound::Unbounded))
@@ -458,7 +458,7 @@ impl Accumulator {
     /// The topics with waiting batches.
     pub(super) fn topics(&self) -> BTreeSet<String> {
         let waiting = self.queues.iter().filter(|(_, queue)| !queue.waiting.is_empty());
-        waiting.map(|(partition, _)| partition.topic.to_string()).collect()
+        waiting.map(|(partition, _)| partition.topic.to_string()).collect_tree()
     }
 
     /// The buffered bytes and the open batches.

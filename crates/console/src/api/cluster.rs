@@ -10,7 +10,7 @@ use kalda_inspect::health::{
     BrokerState, HealthReport, all_endpoints, brokers, examine, from_each, is_forbidden,
 };
 use kalda_inspect::partitions::{self, Troubles};
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, TopicPartition, Tree as _};
 use serde_json::{Value, json};
 
 use super::{Call, Failure};
@@ -38,8 +38,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Result<Value, Failure> {
         kalda_inspect::builds::fetch(&admin, &endpoints.nodes),
         partitions::moves(&admin, &topics),
     );
-    let versions =
-        BTreeMap::from_iter(versions.iter().map(|(id, it)| (id, builds::name(it.as_ref()))));
+    let versions = BTreeMap::of(versions.iter().map(|(id, it)| (id, builds::name(it.as_ref()))));
     let brokers = endpoints.nodes.iter().map(|it| {
         // A user without the right to describe the cluster sees the rest.
         let directories = directories.get(&it.node.id).map(|described| match described {

@@ -3,7 +3,7 @@
 use kalda_client::admin::{PartitionDescription, TopicRef};
 use kalda_client::{CommittedOffset, CommittedOffsets};
 use kalda_inspect::reset::{self, Target};
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -47,7 +47,7 @@ pub(super) async fn preview(call: &Call<'_>, group: &str) -> Result<Value, Failu
     if let (Some(index), true) = (wanted.partition, partitions.is_empty()) {
         return Err(Failure::missing(&format!("There is no partition {index}.")));
     }
-    let committed = committed.into_iter().map(|(at, it)| (at, it.offset)).collect();
+    let committed = committed.into_iter().map(|(at, it)| (at, it.offset)).collect_tree();
     Ok(json!({ "offsets": reset::preview(&admin, &partitions, &committed, wanted.to).await? }))
 }
 
@@ -69,7 +69,7 @@ pub(super) async fn commit(call: &Call<'_>, group: &str) -> Result<Value, Failur
     let committed = |it: NewOffset| {
         (TopicPartition::new(it.topic, it.partition), CommittedOffset::at(it.offset))
     };
-    let offsets: CommittedOffsets = wanted.into_iter().map(committed).collect();
+    let offsets: CommittedOffsets = wanted.into_iter().map(committed).collect_tree();
     call.admin().seek_group(group, &offsets).await?;
     Ok(json!({ "changed": offsets.len() }))
 }

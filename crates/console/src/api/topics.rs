@@ -8,7 +8,7 @@ use kalda_client::{Admin, Error, ListedOffset, OffsetSpec};
 use kalda_extensions::conflicts::Feature;
 use kalda_inspect::partitions::{Replicas, moves};
 use kalda_inspect::usage::Survey;
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 use kalda_moves::kinds::{self, Kind};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -85,7 +85,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
 /// What the leaders of a tiered topic report, by partition. Empty if the user may not see it.
 async fn tiered(admin: &Admin, topic: &TopicDescription) -> BTreeMap<i32, Value> {
     let led: BTreeSet<_> =
-        topic.partitions.iter().filter_map(|it| Some((it.leader?, it.index))).collect();
+        topic.partitions.iter().filter_map(|it| Some((it.leader?, it.index))).collect_tree();
     let mut leaders: Vec<_> = led.iter().map(|(leader, _)| BrokerId(*leader)).collect();
     leaders.dedup();
     let replicas = admin.describe_tiered_replicas(&leaders).await.unwrap_or_default().into_iter();
@@ -97,7 +97,7 @@ async fn tiered(admin: &Admin, topic: &TopicDescription) -> BTreeMap<i32, Value>
             json!({ "size": it.tiered_size, "copyLag": it.copy_lag, "error": it.copy_error });
         (it.partition.partition, tier)
     })
-    .collect()
+    .collect_tree()
 }
 
 /// `GET /api/topics/{topic}`
@@ -119,7 +119,7 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
     let sizes = survey.unwrap_or_default().of(&described).sizes;
     let values =
         settings.iter().flatten().filter_map(|it| Some((it.name.clone(), it.value.clone()?)));
-    let kind = Kind::with(values.collect());
+    let kind = Kind::with(values.collect_tree());
     let tiered = match kind.has(Feature::Tier) && !kind.has(Feature::View) {
         true => tiered(&brief, &described).await,
         false => BTreeMap::new(),

@@ -13,6 +13,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyper::header::{HOST, HeaderValue, LOCATION};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
+use kalda_model::CollectTree as _;
 use kalda_security::sasl::jwt::unverified_claims;
 use kalda_web::Body;
 use ring::digest::{SHA256, digest};
@@ -67,7 +68,7 @@ pub(crate) async fn respond(sessions: &Sessions, head: &Parts) -> Response<Body>
     };
     let query = form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes())
         .into_owned()
-        .collect();
+        .collect_tree();
     let mut response = crate::text(StatusCode::SEE_OTHER, "");
     let mut jar = Jar {
         request: &head.headers,

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use kalda_env::{Clock, Disk};
 use kalda_extensions::calls::node::{CLOCK, NodeQuery, Series};
+use kalda_model::CollectTree as _;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
@@ -137,7 +138,7 @@ impl Watch {
             let last_ms = hours.clamp(1, HOURS_MAX) * 3_600_000;
             let read =
                 |(shown, name): &(&str, String)| ((*shown).to_owned(), self.points(name, last_ms));
-            let mut series: Series = names.iter().map(read).collect();
+            let mut series: Series = names.iter().map(read).collect_tree();
             let now_ms = self.surroundings.clock.wall_ms().0;
             series.insert(CLOCK.to_owned(), vec![(now_ms, 0.0)]);
             json!(series)

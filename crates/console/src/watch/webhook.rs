@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_inspect::remote::Remote;
-use kalda_model::WallMs;
+use kalda_model::{CollectTree as _, WallMs};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -56,7 +56,7 @@ impl Webhook {
         match posted {
             Ok(_) => {
                 let key = |alert: &Alert| (alert.rule, alert.subject.clone());
-                let alerts = alerts.iter().map(|it| (key(it), it.clone())).collect();
+                let alerts = alerts.iter().map(|it| (key(it), it.clone())).collect_tree();
                 *sent = Sent { at_ms: now.0, alerts, has_failed: false };
             }
             Err(why) => {
@@ -90,7 +90,7 @@ impl Webhook {
             return Some(all.into());
         }
         let status = if alerts.is_empty() { "resolved" } else { "firing" };
-        let labels: BTreeMap<_, _> = self.labels.iter().cloned().collect();
+        let labels: BTreeMap<_, _> = self.labels.iter().cloned().collect_tree();
         // Receivers keep one incident for each group. So each node has a group of its own.
         let group: Vec<_> = labels.iter().map(|(name, it)| format!("{name}={it:?}")).collect();
         Some(json!({

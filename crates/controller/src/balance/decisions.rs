@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use kalda_metadata::config::broker_key;
 use kalda_metadata::{BalanceNote, PartitionRegistration, TopicImage};
-use kalda_model::{BrokerId, TopicId, WallMs};
+use kalda_model::{BrokerId, CollectTree as _, TopicId, WallMs};
 use kalda_protocol::messages::alter_partition_reassignments::ReassignablePartition;
 use kalda_protocol::stored::metadata::MetadataRecord;
 
@@ -154,7 +154,7 @@ impl Controller<'_> {
             _ => None,
         });
         let held: BTreeSet<TopicId> =
-            changed.filter(|(_, name)| assigned.contains(name)).map(|(id, _)| id).collect();
+            changed.filter(|(_, name)| assigned.contains(name)).map(|(id, _)| id).collect_tree();
         records.extend(held.into_iter().map(|topic| hold(topic, wall_ms)));
     }
 
@@ -172,7 +172,7 @@ impl Controller<'_> {
         let drained = self.deprioritized();
         let open =
             self.image.brokers.values().filter(|it| it.is_active() && it.has_uncordoned_dirs());
-        open.map(|it| it.id).filter(|id| !drained.contains(id)).collect()
+        open.map(|it| it.id).filter(|id| !drained.contains(id)).collect_tree()
     }
 
     /// How much producers may add to the partitions that a broker copies. The throttle must leave room to catch up.

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use kalda_model::CollectTree as _;
+
 use super::layout::{Amounts, DISK, Freedom, Goal, Layout, Placed, REPLICA_BYTES, SHARED};
 
 /// A goal is missed if a broker is farther than this from its share.
@@ -165,7 +167,7 @@ impl<'a> Planner<'a> {
 
     fn spread_over_racks(&mut self) {
         const CANDIDATES: usize = 4;
-        let racks: BTreeSet<usize> = self.brokers.iter().map(|it| self.rack(*it)).collect();
+        let racks: BTreeSet<usize> = self.brokers.iter().map(|it| self.rack(*it)).collect_tree();
         let one_of = |rack: &usize| self.brokers.iter().copied().find(|it| self.rack(*it) == *rack);
         let one_of_each: Vec<usize> = racks.iter().filter_map(one_of).collect();
         for partition in 0..self.layout.partitions.len() {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use kalda_model::{BrokerId, MonotonicMs, WallMs};
+use kalda_model::{BrokerId, CollectTree as _, MonotonicMs, WallMs};
 
 use super::Key;
 use super::layout::{Freedom, Goal, Host, Layout, Load, Placed, Usage};
@@ -108,7 +108,7 @@ impl Controller<'_> {
         let effects = before.into_iter().zip(layout.usage()).map(<[Usage; 2]>::from);
         BalancePlan {
             moves: moves.collect(),
-            effects: ids.iter().copied().zip(effects).collect(),
+            effects: ids.iter().copied().zip(effects).collect_tree(),
             held,
         }
     }

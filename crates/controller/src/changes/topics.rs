@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kalda_extensions::settings::{ERASE_ORDERS, is_topic_state};
 use kalda_extensions::state::change::{Change, Kind, command};
 use kalda_metadata::{ConfigMap, ConfigResource, ResourceType, deleted};
-use kalda_model::TopicId;
+use kalda_model::{TopicId, Tree as _};
 use kalda_protocol::stored::metadata::MetadataRecord;
 
 use crate::Controller;
@@ -72,7 +72,7 @@ impl Controller<'_> {
                 add(name, format!("ordered an erasure in the topic {name}"), Vec::new());
             }
         }
-        let replaced = BTreeSet::from_iter(created.into_values());
+        let replaced = BTreeSet::of(created.into_values());
         for topic in removed.into_iter().filter(|topic| !replaced.contains(&*topic.name)) {
             let replicas =
                 topic.partitions.values().next().map_or(0, |one| one.replication_factor());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use kalda_metadata::Image;
-use kalda_model::MonotonicMs;
+use kalda_model::{CollectTree as _, MonotonicMs};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::join_group::JoinGroupResponse;
 use kalda_protocol::stored::consumer_protocol::{
@@ -178,7 +178,7 @@ impl ClassicGroup {
         removed: &[String],
         turn: &mut Turn<'_>,
     ) -> Self {
-        let removed: BTreeSet<&str> = removed.iter().map(String::as_str).collect();
+        let removed: BTreeSet<&str> = removed.iter().map(String::as_str).collect_tree();
         let mut group = Self::of_consumer_state(id, state, &removed, turn);
         let record = group.settle_converted(|member| state.target_of(member), turn);
         turn.out.records.push(record);

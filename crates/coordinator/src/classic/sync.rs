@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
@@ -77,7 +78,7 @@ impl ClassicGroup {
             .assignments
             .into_iter()
             .map(|assigned| (assigned.member_id, assigned.assignment))
-            .collect();
+            .collect_tree();
         let assignment = |id: &str| given.get(id).cloned().unwrap_or_default();
         turn.out.records.push(self.record(|member| assignment(&member.id)));
         let responses: Vec<(ReplyTo<SyncGroupResponse>, SyncGroupResponse)> = self

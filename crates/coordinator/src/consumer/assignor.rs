@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use kalda_metadata::Image;
-use kalda_model::TopicId;
+use kalda_model::{CollectTree as _, TopicId};
 
 use super::racks::Racks;
 use super::state::ConsumerState;
@@ -35,7 +35,7 @@ pub(super) fn preferred(state: &ConsumerState, offered: &[&'static str]) -> &'st
 }
 
 pub(super) fn plan(state: &ConsumerState, image: &Image, offered: &[&'static str]) -> Plan {
-    let plan: Plan = state.members.keys().map(|id| (id.clone(), Partitions::new())).collect();
+    let plan: Plan = state.members.keys().map(|id| (id.clone(), Partitions::new())).collect_tree();
     let racks = Racks::of(state, image);
     if preferred(state, offered) == RANGE {
         range(state, image, &racks, plan)

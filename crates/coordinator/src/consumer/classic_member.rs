@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kalda_metadata::Image;
-use kalda_model::MonotonicMs;
+use kalda_model::{CollectTree as _, MonotonicMs};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::heartbeat::HeartbeatRequest;
 use kalda_protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
@@ -311,7 +311,7 @@ fn owned_partitions(subscription: &ConsumerProtocolSubscription, image: &Image) 
         let id = image.topics.by_name(&owned.topic)?.id;
         Some(owned.partitions.iter().map(move |partition| (id, *partition)))
     });
-    known.flatten().collect()
+    known.flatten().collect_tree()
 }
 
 /// Whether another member still owns a partition that this member lacks.

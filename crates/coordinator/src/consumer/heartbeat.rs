@@ -1,6 +1,7 @@
 //! ConsumerGroupHeartbeat (v0–1): members join, report their partitions and leave. Version 1 added
 //! regular expressions and client-generated member ids.
 
+use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest as Request,
@@ -371,7 +372,7 @@ fn partitions(topics: &[TopicPartitions]) -> Partitions {
         let id = topic.topic_id;
         topic.partitions.iter().map(move |partition| (id, *partition)).collect::<Vec<_>>()
     };
-    topics.iter().flat_map(one).collect()
+    topics.iter().flat_map(one).collect_tree()
 }
 
 fn wire(partitions: &Partitions) -> Assignment {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use kalda_metadata::Image;
-use kalda_model::TopicId;
+use kalda_model::{CollectTree as _, TopicId};
 
 use super::state::{ConsumerState, Current};
 use crate::members::{MemberState, Partitions};
@@ -40,11 +40,11 @@ fn step(
     let current = &member.current;
     let subscribed =
         state.subscription(member_id, member).filter_map(|name| image.topics.by_name(name));
-    let subscribed: BTreeSet<TopicId> = subscribed.map(|topic| topic.id).collect();
+    let subscribed: BTreeSet<TopicId> = subscribed.map(|topic| topic.id).collect_tree();
     let mut target = state.target_of(member_id);
     target.retain(|(topic, _)| subscribed.contains(topic));
-    let kept: Partitions = current.assigned.intersection(&target).copied().collect();
-    let revoking: Partitions = current.assigned.difference(&target).copied().collect();
+    let kept: Partitions = current.assigned.intersection(&target).copied().collect_tree();
+    let revoking: Partitions = current.assigned.difference(&target).copied().collect_tree();
     let still_owned = owned.is_none_or(|owned| !owned.is_disjoint(&revoking));
     if !revoking.is_empty() && still_owned {
         // The epoch stays until the partitions are revoked. In the next epoch they may have another
@@ -59,19 +59,19 @@ fn step(
         };
     }
     let others = held_by_others(state, member_id);
-    let wanted: Partitions = target.difference(&kept).copied().collect();
-    let free: Partitions = wanted.difference(&others).copied().collect();
+    let wanted: Partitions = target.difference(&kept).copied().collect_tree();
+    let free: Partitions = wanted.difference(&others).copied().collect_tree();
     let unreleased = free.len() < wanted.len();
     // If only the wait continues, the previous epoch stays the same.
     let previous_epoch =
         if current.epoch == state.target_epoch { current.previous_epoch } else { current.epoch };
-    let assigned: Partitions = kept.union(&free).copied().collect();
+    let assigned: Partitions = kept.union(&free).copied().collect_tree();
     let since = |partition: &_| current.since.get(partition).copied().unwrap_or(state.target_epoch);
     Current {
         epoch: state.target_epoch,
         previous_epoch,
         state: if unreleased { MemberState::UnreleasedPartitions } else { MemberState::Stable },
-        since: assigned.iter().map(|partition| (*partition, since(partition))).collect(),
+        since: assigned.iter().map(|partition| (*partition, since(partition))).collect_tree(),
         assigned,
         revoking: Partitions::new(),
     }
@@ -85,5 +85,5 @@ fn held_by_others(state: &ConsumerState, member_id: &str) -> Partitions {
         .filter(|(id, _)| *id != member_id)
         .flat_map(|(_, member)| member.current.assigned.union(&member.current.revoking))
         .copied()
-        .collect()
+        .collect_tree()
 }

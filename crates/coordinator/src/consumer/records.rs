@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kalda_model::WallMs;
+use kalda_model::{CollectTree as _, WallMs};
 use kalda_protocol::stored::group as stored;
 use kalda_protocol::stored::group::GroupKey;
 use kalda_protocol::stored::group::consumer_group_current_member_assignment::TopicPartitions;
@@ -117,7 +117,7 @@ pub(crate) fn decode_consumer(
             let value: Option<stored::ConsumerGroupRegularExpressionValue> =
                 decode_value(&key.group_id, value)?;
             let resolved = value.map(|value| ResolvedRegex {
-                topics: value.topics.into_iter().collect(),
+                topics: value.topics.into_iter().collect_tree(),
                 version: value.version,
                 timestamp_ms: WallMs(value.timestamp),
             });

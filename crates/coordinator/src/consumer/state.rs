@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_metadata::{Image, TopicImage};
-use kalda_model::WallMs;
+use kalda_model::{CollectTree as _, WallMs};
 use kalda_protocol::stored::group::ConsumerGroupMemberMetadataValue;
 use kalda_protocol::stored::group::consumer_group_member_metadata::ClassicMemberMetadata;
 
@@ -99,7 +99,7 @@ pub(crate) type Current = members::Current<Partitions>;
 impl Current {
     /// An assignment whose partitions the member has since `epoch`.
     pub(crate) fn since(epoch: i32, assigned: Partitions) -> Self {
-        let since = assigned.iter().map(|partition| (*partition, epoch)).collect();
+        let since = assigned.iter().map(|partition| (*partition, epoch)).collect_tree();
         Self { epoch, previous_epoch: epoch, assigned, since, ..Self::default() }
     }
 }
@@ -169,7 +169,7 @@ impl ConsumerState {
     pub(crate) fn topics<'a>(&self, image: &'a Image) -> Vec<&'a TopicImage> {
         let members = self.members.iter();
         let names: BTreeSet<&str> =
-            members.flat_map(|(id, member)| self.subscription(id, member)).collect();
+            members.flat_map(|(id, member)| self.subscription(id, member)).collect_tree();
         names.into_iter().filter_map(|name| image.topics.by_name(name)).map(AsRef::as_ref).collect()
     }
 
@@ -182,7 +182,7 @@ impl ConsumerState {
 
     /// The regular expressions of all members, including unresolved ones.
     pub(crate) fn subscribed_regexes(&self) -> BTreeSet<&str> {
-        self.members.values().filter_map(ConsumerMember::regex).collect()
+        self.members.values().filter_map(ConsumerMember::regex).collect_tree()
     }
 
     /// Whether all members have their target assignments.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_metadata::Image;
+use kalda_model::CollectTree as _;
 
 use super::state::{ConsumerState, ResolvedRegex};
 use crate::request::TopicRights;
@@ -73,7 +74,7 @@ impl MemberRights {
     ) -> Option<BTreeSet<String>> {
         let readers = self.readers(state).filter(|(_, reader, _)| reader.0 == regex);
         let readers: BTreeMap<Reader, &Rights> =
-            readers.map(|(_, reader, rights)| (reader, rights)).collect();
+            readers.map(|(_, reader, rights)| (reader, rights)).collect_tree();
         let mut members = state.members.iter().filter(|(_, member)| member.regex() == Some(regex));
         let keeps = members.any(|(id, _)| !self.members.contains_key(id));
         let kept = known.filter(|_| keeps).map(|known| &known.topics);
@@ -82,12 +83,12 @@ impl MemberRights {
             all_rights.any(|rights| rights.as_ref().is_none_or(|rights| rights.allow(topic)))
                 || kept.is_some_and(|kept| kept.contains(*topic))
         };
-        (!readers.is_empty()).then(|| matched.filter(is_seen).map(str::to_owned).collect())
+        (!readers.is_empty()).then(|| matched.filter(is_seen).map(str::to_owned).collect_tree())
     }
 
     /// Called after all expressions were resolved.
     pub(super) fn on_resolved(&mut self, state: &ConsumerState) {
-        self.resolved = self.readers(state).map(|(_, reader, _)| reader).collect();
+        self.resolved = self.readers(state).map(|(_, reader, _)| reader).collect_tree();
         self.seen.clear();
     }
 
@@ -102,7 +103,7 @@ impl MemberRights {
             let known = seen.get(&reader).or_else(|| self.seen.get(&reader)).cloned();
             let view = known.unwrap_or_else(|| {
                 let allowed = resolved.topics.iter().filter(|topic| rights.allow(topic));
-                Arc::new(allowed.cloned().collect())
+                Arc::new(allowed.cloned().collect_tree())
             });
             seen.insert(reader, Arc::clone(&view));
             if *view != resolved.topics {

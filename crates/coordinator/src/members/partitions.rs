@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kalda_model::TopicId;
+use kalda_model::{CollectTree as _, TopicId};
 
 use super::state::Assigned;
 
@@ -41,5 +41,5 @@ pub(crate) fn flat<K: Clone + Ord>(
 ) -> BTreeSet<(K, i32)> {
     let topics =
         topics.flat_map(|(id, indexes)| indexes.into_iter().map(move |index| (id.clone(), index)));
-    topics.collect()
+    topics.collect_tree()
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kalda_metadata::{Image, TopicImage};
+use kalda_model::CollectTree as _;
 
 use crate::hash::Fnv;
 
@@ -40,7 +41,7 @@ pub(crate) fn racks_of<'a>(
     image: &'a Image,
 ) -> BTreeSet<&'a str> {
     let replicas = topic.partitions.get(&partition).into_iter().flat_map(|at| &at.replicas);
-    replicas.filter_map(|id| image.brokers.get(id)?.rack.as_deref()).collect()
+    replicas.filter_map(|id| image.brokers.get(id)?.rack.as_deref()).collect_tree()
 }
 
 /// Whether any broker has a rack.

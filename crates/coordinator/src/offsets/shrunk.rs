@@ -6,6 +6,7 @@
 
 use kalda_metadata::shrink::{self, Shrunk};
 use kalda_metadata::{Image, TopicImage};
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::offset_fetch::OffsetFetchRequestGroup;
 use kalda_protocol::stored::group::{OffsetCommitKey, OffsetCommitValue};
 
@@ -81,7 +82,8 @@ fn moved(
     let has_old_numbers =
         own.values().any(|it| it.topic_id != topic.id && it.offset < shrunk.first_offset);
     let indexes = (0..shrunk.new_ends.len() as i32).filter(|_| has_old_numbers);
-    for index in indexes.chain(own.keys().copied()).collect::<std::collections::BTreeSet<_>>() {
+    for index in indexes.chain(own.keys().copied()).collect_tree::<std::collections::BTreeSet<_>>()
+    {
         let committed = own.get(&index);
         let offset = match (committed, shrunk.new_ends.get(index as usize)) {
             (Some(it), _) if it.topic_id == topic.id => continue,

@@ -7,6 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_model::CollectTree as _;
+
 use super::offsets::TaskOffsets;
 use super::rules::Rules;
 use super::state::{StreamsMember, StreamsState};
@@ -25,7 +27,7 @@ pub(super) fn plan(
     offsets: &TaskOffsets,
     rules: &Rules,
 ) -> Plan {
-    let plan = state.members.keys().map(|id| (id.clone(), Assignment::default())).collect();
+    let plan = state.members.keys().map(|id| (id.clone(), Assignment::default())).collect_tree();
     let processes = processes(state);
     if processes.is_empty() {
         return plan;
@@ -33,7 +35,7 @@ pub(super) fn plan(
     let mut assignor = Assignor { state, offsets, rules, processes, plan };
     let subtopologies = state.group.topology.iter().flat_map(|topology| &topology.subtopologies);
     let has_state = subtopologies.filter(|it| !it.state_changelog_topics.is_empty());
-    let has_state: BTreeSet<&String> = has_state.map(|it| &it.subtopology_id).collect();
+    let has_state: BTreeSet<&String> = has_state.map(|it| &it.subtopology_id).collect_tree();
     let counts = topology.tasks.iter();
     let tasks = counts.flat_map(|(id, count)| (0..*count).map(|index| (id.clone(), index)));
     let (stateful, stateless): (Vec<Task>, Vec<Task>) =

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_metadata::Image;
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::streams_group_heartbeat::{EndpointToPartitions, TopicPartition};
 
 use super::state::StreamsState;
@@ -36,7 +37,7 @@ fn partitions<'a>(
     let mut topics: BTreeMap<&String, Vec<i32>> = BTreeMap::new();
     let subtopologies = state.group.topology.iter().flat_map(|topology| &topology.subtopologies);
     let by_id: BTreeMap<&String, _> =
-        subtopologies.map(|subtopology| (&subtopology.subtopology_id, subtopology)).collect();
+        subtopologies.map(|subtopology| (&subtopology.subtopology_id, subtopology)).collect_tree();
     for (subtopology, partition) in tasks {
         for name in by_id.get(subtopology).into_iter().flat_map(|it| inputs(it)) {
             let topic = image.topics.by_name(name);

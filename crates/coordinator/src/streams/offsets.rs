@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::streams_group_heartbeat::TaskOffset;
 
 use super::state::StreamsState;
@@ -35,7 +36,7 @@ impl TaskOffsets {
         }
         let read = |offsets: &[TaskOffset]| {
             let offsets = offsets.iter();
-            offsets.map(|it| ((it.subtopology_id.clone(), it.partition), it.offset)).collect()
+            offsets.map(|it| ((it.subtopology_id.clone(), it.partition), it.offset)).collect_tree()
         };
         let known = self.members.entry(member.to_owned()).or_default();
         known.restored = restored.map(read).unwrap_or_else(|| std::mem::take(&mut known.restored));

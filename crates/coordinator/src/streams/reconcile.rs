@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use kalda_model::CollectTree as _;
+
 use super::state::{Current, StreamsState};
 use super::tasks::{Assignment, Task, Tasks, difference, intersection, union};
 use crate::members::MemberState;
@@ -71,7 +73,9 @@ fn since<'a>(
     tasks: impl Iterator<Item = &'a Task>,
     epoch: i32,
 ) -> BTreeMap<Task, i32> {
-    tasks.map(|task| (task.clone(), current.since.get(task).copied().unwrap_or(epoch))).collect()
+    tasks
+        .map(|task| (task.clone(), current.since.get(task).copied().unwrap_or(epoch)))
+        .collect_tree()
 }
 
 /// The wanted tasks that the member can have now. An active task is free if no other member has it

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_metadata::{Image, TopicImage};
+use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use kalda_protocol::messages::streams_group_heartbeat::{Subtopology, TopicInfo, Topology};
@@ -48,7 +49,7 @@ pub(super) fn existing<'a>(
 ) -> Vec<&'a TopicImage> {
     let all = topology.subtopologies.iter();
     let names: BTreeSet<&String> =
-        all.flat_map(|it| inputs(it).chain(internal(it).map(|topic| &topic.name))).collect();
+        all.flat_map(|it| inputs(it).chain(internal(it).map(|topic| &topic.name))).collect_tree();
     names.into_iter().filter_map(|name| image.topics.by_name(name)).map(AsRef::as_ref).collect()
 }
 
@@ -125,12 +126,12 @@ pub(super) fn configure(topology: &StreamsGroupTopologyValue, image: &Image) -> 
             }
         }
     }
-    let missing: BTreeSet<&String> = to_create.iter().map(|topic| &topic.name).collect();
+    let missing: BTreeSet<&String> = to_create.iter().map(|topic| &topic.name).collect_tree();
     let text = format!("Internal topics are missing: {}", summary(&missing));
     let tasks = topology.subtopologies.iter();
     let tasks = tasks.map(|it| (it.subtopology_id.clone(), counts.largest_input(it).unwrap_or(0)));
     Configured {
-        tasks: if missing.is_empty() { tasks.collect() } else { BTreeMap::new() },
+        tasks: if missing.is_empty() { tasks.collect_tree() } else { BTreeMap::new() },
         problem: (!missing.is_empty()).then_some((MISSING_INTERNAL, text)),
         partitions: counts.internal,
         to_create,
@@ -154,8 +155,8 @@ impl<'a> Counts<'a> {
             topology.subtopologies.iter().flat_map(|it| &it.repartition_source_topics);
         let fixed = repartition.clone().filter(|topic| topic.partitions != 0);
         let fixed: BTreeMap<&String, i32> =
-            fixed.map(|topic| (&topic.name, topic.partitions)).collect();
-        let repartition: BTreeSet<&String> = repartition.map(|topic| &topic.name).collect();
+            fixed.map(|topic| (&topic.name, topic.partitions)).collect_tree();
+        let repartition: BTreeSet<&String> = repartition.map(|topic| &topic.name).collect_tree();
         let (mut external, mut missing) = (BTreeMap::new(), BTreeSet::new());
         let sources = topology.subtopologies.iter().flat_map(|it| &it.source_topics);
         for name in sources.filter(|name| !repartition.contains(name)) {
@@ -169,8 +170,8 @@ impl<'a> Counts<'a> {
                 }
             }
         }
-        let internal = fixed.iter().map(|(name, count)| ((*name).clone(), *count)).collect();
-        let fixed = fixed.into_keys().collect();
+        let internal = fixed.iter().map(|(name, count)| ((*name).clone(), *count)).collect_tree();
+        let fixed = fixed.into_keys().collect_tree();
         Self { topology, external, missing, internal, fixed }
     }
 
@@ -236,8 +237,11 @@ impl<'a> Counts<'a> {
     fn align(&mut self, topics: &[&String]) -> Result<(), String> {
         let is_given =
             |topic: &&&String| self.external.contains_key(**topic) || self.fixed.contains(**topic);
-        let given: BTreeMap<&String, i32> =
-            topics.iter().filter(is_given).filter_map(|it| Some((*it, self.of(it)?))).collect();
+        let given: BTreeMap<&String, i32> = topics
+            .iter()
+            .filter(is_given)
+            .filter_map(|it| Some((*it, self.of(it)?)))
+            .collect_tree();
         let count = match given.values().next() {
             Some(count) => *count,
             None => topics.iter().filter_map(|topic| self.of(topic)).max().unwrap_or(0),

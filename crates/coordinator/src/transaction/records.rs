@@ -1,6 +1,6 @@
 //! Encodes and decodes the records of `__transaction_state`.
 
-use kalda_model::{ProducerEpoch, ProducerId, WallMs};
+use kalda_model::{CollectTree as _, ProducerEpoch, ProducerId, WallMs};
 use kalda_protocol::DecodeError;
 use kalda_protocol::stored::decode_versioned;
 use kalda_protocol::stored::transaction::transaction_log::PartitionsSchema;
@@ -80,8 +80,8 @@ pub(super) fn decode(record: &CoordinatorRecord) -> Result<Replayed, ReplayError
         timeout_ms: value.transaction_timeout_ms,
         state,
         partitions: partitions
-            .map(|entry| (entry.topic, entry.partition_ids.into_iter().collect()))
-            .collect(),
+            .map(|entry| (entry.topic, entry.partition_ids.into_iter().collect_tree()))
+            .collect_tree(),
         start_ms: WallMs(value.transaction_start_timestamp_ms),
         last_update_ms: WallMs(value.transaction_last_update_timestamp_ms),
         version: value.client_transaction_version,

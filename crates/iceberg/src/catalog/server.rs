@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use kalda_extensions::tables::Name;
+use kalda_model::{CollectTree as _, Tree as _};
 use serde_json::{Value, json};
 
 use crate::state::TOPIC;
@@ -73,7 +74,7 @@ async fn read(
             .filter(|it| may_read(&it.topic))
             .map(|it| it.name);
         Result::<_>::Ok(
-            all.filter(|it| namespace.is_none_or(|wanted| it.namespace() == wanted)).collect(),
+            all.filter(|it| namespace.is_none_or(|wanted| it.namespace() == wanted)).collect_tree(),
         )
     };
     Ok(match Vec::from_iter(path.trim_matches('/').split('/'))[..] {
@@ -82,8 +83,7 @@ async fn read(
             let is_nested = form_urlencoded::parse(query.as_bytes())
                 .any(|it| it.0 == "parent" && !it.1.is_empty());
             let all = names(None).await?;
-            let all =
-                BTreeSet::from_iter(all.iter().filter(|_| !is_nested).map(|it| [it.namespace()]));
+            let all = BTreeSet::of(all.iter().filter(|_| !is_nested).map(|it| [it.namespace()]));
             Ok(json!({"namespaces": all}))
         }
         ["v1", "namespaces", namespace, ref rest @ ..] if matches!(rest, [] | ["tables"]) => {

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use row_set::RowSet;
 
+use kalda_model::Tree as _;
+
 use crate::commit::Change;
 use crate::files::positions::RowsByFile;
 use crate::files::{Row, Stored};
@@ -164,7 +166,7 @@ impl Table<'_> {
             }
         }
         let Deletes { files, gone, .. } = &mut self.deletes;
-        let named = BTreeSet::from_iter(files.values().flat_map(|file| file.counts.keys()));
+        let named = BTreeSet::of(files.values().flat_map(|file| file.counts.keys()));
         gone.retain(|path, _| named.contains(path));
         Ok(manifests)
     }

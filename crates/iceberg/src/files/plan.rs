@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use kalda_model::Tree as _;
 use kalda_schemas::columns::{Cell, Cells, Field, Type};
 
 use super::layout::leaves;
@@ -64,8 +65,7 @@ impl Plan {
 
 impl Node {
     fn of_struct(columns: &[Column], fields: &[Field], first: usize, widest: &mut usize) -> Self {
-        let by_name =
-            BTreeMap::from_iter(columns.iter().enumerate().map(|(at, it)| (&it.name, at)));
+        let by_name = BTreeMap::of(columns.iter().enumerate().map(|(at, it)| (&it.name, at)));
         let mut end = first;
         let next = |it: &Column| {
             let start = end;

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::RandomState;
 use std::io;
 
+use kalda_model::{CollectTree as _, Tree as _};
 use kalda_schemas::Defaults;
 use tokio::time::Instant;
 
@@ -86,7 +87,7 @@ impl Index {
             *self = Self { generation, defaults, may_have_twins, ..Self::default() };
         }
         let of_data = || manifests.iter().filter(|manifest| manifest.content == 0);
-        let current = BTreeSet::from_iter(of_data().map(|manifest| &manifest.manifest_path));
+        let current = BTreeSet::of(of_data().map(|manifest| &manifest.manifest_path));
         // After an error, some files may have moved to a manifest that no later snapshot has.
         let known = std::mem::take(&mut self.manifests);
         for manifest in of_data().filter(|manifest| !known.contains(&manifest.manifest_path)) {
@@ -102,7 +103,7 @@ impl Index {
             }
         }
         self.files.retain(|_, listed| current.contains(&listed.manifest.manifest_path));
-        self.manifests = current.into_iter().cloned().collect();
+        self.manifests = current.into_iter().cloned().collect_tree();
         Ok(())
     }
 
@@ -214,7 +215,7 @@ impl<'a> Numbered<'a> {
         let numbered = |(path, listed): (&'a String, &Listed)| {
             Some((listed.number?, (path.as_str(), deletes.of(path))))
         };
-        Self(files.iter().filter_map(numbered).collect())
+        Self(files.iter().filter_map(numbered).collect_tree())
     }
 
     /// `None` if the row or its file is gone.

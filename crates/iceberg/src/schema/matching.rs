@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_model::Tree as _;
 use kalda_schemas::columns::{Field, Paths, Type};
 
 use super::{Column, Kind, Nested, Origins, folded, innermost, type_name, wider};
@@ -157,6 +158,6 @@ fn fields_of(field: &Field) -> &[Field] {
 }
 
 fn shared_fields(column: &Column, field: &Field) -> usize {
-    let names = BTreeSet::from_iter(column.kind.columns().iter().map(|it| &it.name));
+    let names = BTreeSet::of(column.kind.columns().iter().map(|it| &it.name));
     fields_of(field).iter().filter(|it| names.contains(&it.name)).count()
 }

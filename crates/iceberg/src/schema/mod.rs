@@ -6,6 +6,7 @@ mod matching;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_model::Tree as _;
 use kalda_schemas::columns::{COLUMNS_MAX, Field, Paths, Type};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -103,9 +104,9 @@ impl Schema {
     fn add_fields(&mut self, columns: &mut Vec<Column>, fields: &mut [Field], reserved: &[&str]) {
         let found = self.origins.assign(columns, fields);
         // Most readers take names that differ only in case for the same.
-        let mut taken = BTreeSet::from_iter(columns.iter().map(|it| folded(&it.name)));
+        let mut taken = BTreeSet::of(columns.iter().map(|it| folded(&it.name)));
         taken.extend(reserved.iter().map(|it| (*it).to_owned()));
-        let wanted = BTreeSet::from_iter(fields.iter().map(|it| folded(&it.name)));
+        let wanted = BTreeSet::of(fields.iter().map(|it| folded(&it.name)));
         for (field, at) in fields.iter_mut().zip(found) {
             let at = at.unwrap_or_else(|| {
                 let (id, kind) = (self.next_id(), self.new_kind(&field.kind));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kalda_client::admin::{GroupListing, GroupMember};
 use kalda_client::{Admin, Error, Node, Result};
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use tokio::task::JoinSet;
 
 use super::{Group, Kind, Logs, Position, Unknown, Unread};
@@ -100,7 +100,7 @@ impl Coordinated {
         for of_topic in Vec::from_iter(offsets).chunk_by(|a, b| a.0.topic == b.0.topic) {
             let mark = |offset| Mark { offset: Some(offset), unfinished: None };
             let marks = of_topic.iter().map(|(at, offset)| (at.partition, mark(*offset)));
-            self.topics.insert(Arc::clone(&of_topic[0].0.topic), marks.collect());
+            self.topics.insert(Arc::clone(&of_topic[0].0.topic), marks.collect_tree());
         }
     }
 

@@ -11,7 +11,7 @@ use std::ops::Range;
 
 use kalda_client::admin::{GroupListing, GroupMember, ResourceType};
 use kalda_client::{Admin, Error, Result};
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, TopicPartition, Tree as _};
 use tokio::task::JoinSet;
 
 use crate::lag::{Next, SHARE_RESET, Total};
@@ -182,7 +182,9 @@ impl Group {
     #[must_use]
     pub fn owners(&self) -> BTreeMap<&TopicPartition, &GroupMember> {
         let members = self.members.iter().flatten();
-        members.flat_map(|member| member.assignment.iter().map(move |at| (at, member))).collect()
+        members
+            .flat_map(|member| member.assignment.iter().map(move |at| (at, member)))
+            .collect_tree()
     }
 }
 
@@ -250,8 +252,7 @@ async fn survey_listed(
     if offsets_topic.flat_map(|topic| &topic.partitions).any(|it| it.leader.is_none()) {
         gaps.push(format!("partitions of {OFFSETS_TOPIC} have no leader"));
     }
-    let mut names =
-        BTreeSet::from_iter(found.iter().flat_map(|it| it.topics.keys()).map(|name| &**name));
+    let mut names = BTreeSet::of(found.iter().flat_map(|it| it.topics.keys()).map(|name| &**name));
     match topics {
         Topics::OfGroups => {}
         Topics::All => names.extend(described.iter().map(|topic| &*topic.name)),
@@ -275,7 +276,7 @@ async fn share_resets(admin: &Admin, found: &[Coordinated]) -> BTreeMap<String, 
     let settings = settings.unwrap_or_default().into_iter();
     settings
         .filter_map(|(id, values)| Some((id, Next::of_share_reset(values.get(SHARE_RESET)?)?)))
-        .collect()
+        .collect_tree()
 }
 
 /// A failed request to a broker, as a clause.

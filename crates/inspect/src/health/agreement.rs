@@ -8,6 +8,7 @@ use std::time::Duration;
 use kalda_client::Admin;
 use kalda_client::admin::{BrokerEndpoint, QuorumReplica};
 use kalda_extensions::state::life::{self, Life};
+use kalda_model::Tree as _;
 use tokio::time::timeout;
 
 use super::{BrokerState, ClusterState, from_each};
@@ -35,7 +36,7 @@ pub(super) async fn disagreements(
     let mut found = refusing_nodes(state);
     let (up, down): (Vec<_>, Vec<_>) =
         state.brokers.iter().cloned().partition(|it| state.state_of(it) == BrokerState::Up);
-    let mut asked = BTreeSet::from_iter(down.iter().map(|it| it.node.address.to_string()));
+    let mut asked = BTreeSet::of(down.iter().map(|it| it.node.address.to_string()));
     let mut witnesses = if seeds.is_empty() { ask(admin, &up).await } else { Vec::new() };
     // With several addresses, each request of `admin` may reach another cluster.
     for (address, admin) in seeds {

@@ -13,7 +13,7 @@ use kalda_extensions::calls::node::{
     NodeQuery, RefusedConnection, SlowDisk,
 };
 use kalda_extensions::jobs::{self, JobStatus};
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _, Tree as _};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -53,7 +53,7 @@ where
         let result = ask(id);
         asked.spawn(async move { (id, result.await) });
     }
-    asked.join_all().await.into_iter().collect()
+    asked.join_all().await.into_iter().collect_tree()
 }
 
 /// Requests the alerts of all live brokers. Apache Kafka has none.
@@ -113,8 +113,7 @@ async fn closed_topics(admin: &Admin, brokers: &[BrokerEndpoint]) -> Option<Stri
     let parse =
         |result: String| serde_json::from_str::<Vec<JobStatus>>(&result).unwrap_or_default();
     let all = results.await.into_values().flatten().flat_map(parse);
-    let closed =
-        BTreeSet::from_iter(all.filter(|it| it.kind == jobs::RESTORE).filter_map(|it| it.topic));
+    let closed = BTreeSet::of(all.filter(|it| it.kind == jobs::RESTORE).filter_map(|it| it.topic));
     (!closed.is_empty()).then(|| {
         format!(
             "the producers of {} wait for a restore; if its command has ended, run it again",
@@ -130,7 +129,8 @@ async fn slow_disks(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Value> {
         async move { admin.query_kalda(id, &NodeQuery::SlowDisks.to_string()).await }
     });
     let known = |result: String| serde_json::from_str::<Vec<SlowDisk>>(&result).unwrap_or_default();
-    let disks: BTreeSet<SlowDisk> = results.await.into_values().flatten().flat_map(known).collect();
+    let disks: BTreeSet<SlowDisk> =
+        results.await.into_values().flatten().flat_map(known).collect_tree();
     let alert = |SlowDisk { node, path }| {
         let text = format!("the disk of {path} on node {node} {DISK_IS_SLOW}");
         json!({"rule": DISK_SLOW, "subject": path, "isCritical": false, "text": text, "command": "doctor"})

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::Admin;
 use kalda_client::admin::BrokerEndpoint;
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 
 use super::from_each;
 
@@ -50,5 +50,5 @@ pub async fn probe(admin: &Admin, brokers: &[BrokerEndpoint]) -> BTreeMap<Broker
     let responded = responded.await;
     let state =
         |it: &BrokerEndpoint| BrokerState::of(it, responded.get(&it.node.id) == Some(&true));
-    brokers.iter().map(|broker| (broker.node.id, state(broker))).collect()
+    brokers.iter().map(|broker| (broker.node.id, state(broker))).collect_tree()
 }

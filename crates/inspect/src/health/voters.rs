@@ -6,7 +6,7 @@ use std::time::Duration;
 use kalda_client::admin::{BrokerEndpoint, QuorumDescription, QuorumReplica};
 use kalda_client::{Admin, Result};
 use kalda_extensions::calls::node::CONTROLLERS_QUERY;
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 
 use super::from_each;
 use crate::polling::Polling;
@@ -23,7 +23,7 @@ pub(super) async fn outsiders(
     brokers: &[BrokerEndpoint],
     quorum: &QuorumDescription,
 ) -> Vec<BrokerId> {
-    let observers: BTreeSet<_> = running_observers(quorum).map(|it| it.id).collect();
+    let observers: BTreeSet<_> = running_observers(quorum).map(|it| it.id).collect_tree();
     let asked = if observers.is_empty() { &[] } else { brokers };
     let lists = from_each(asked, |id| {
         let admin = admin.clone();
@@ -33,7 +33,7 @@ pub(super) async fn outsiders(
         }
     });
     let lists: BTreeMap<_, _> =
-        lists.await.into_iter().filter_map(|(id, it)| Some((id, it?))).collect();
+        lists.await.into_iter().filter_map(|(id, it)| Some((id, it?))).collect_tree();
     let is_controller = |id: &BrokerId| match lists.get(id) {
         Some(own) => own.contains(&id.0),
         None => lists.values().any(|it| it.contains(&id.0)),

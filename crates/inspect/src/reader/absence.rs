@@ -10,6 +10,7 @@ use std::time::Duration;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, Error};
 use kalda_extensions::calls;
+use kalda_model::CollectTree as _;
 use kalda_records::erase::{KeyMark, key_hash};
 
 /// After this time, the partitions of a leader are read without its index.
@@ -30,7 +31,7 @@ impl Absence {
         // The client learns the addresses of the leaders.
         admin.nodes().await?;
         let mut leaders: BTreeSet<i32> =
-            topic.partitions.iter().filter_map(|it| it.leader).collect();
+            topic.partitions.iter().filter_map(|it| it.leader).collect_tree();
         let mut common = None::<Self>;
         let of_keys = keys.iter().map(|key| calls::find(key_hash(key), &topic.name));
         let of_marks = marks.iter().map(|mark| calls::find_mark(*mark, &topic.name));

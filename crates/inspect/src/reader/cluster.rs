@@ -6,6 +6,7 @@ use std::time::Duration;
 use kalda_client::admin::TopicDescription;
 use kalda_client::config::IsolationLevel;
 use kalda_client::{Error, OffsetSpec, TopicPartition, Uuid};
+use kalda_model::CollectTree as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{End, Gap, Position, Ranges, ReadError, Reader, STALLED_LOOK, Start};
@@ -35,7 +36,7 @@ impl Reader {
             self.gaps.push_back(Gap::Replaced);
         }
         self.absence = self.look_up_key(&topic).await?;
-        self.unplaced = self.selected(&topic).map(|(index, _)| index).collect();
+        self.unplaced = self.selected(&topic).map(|(index, _)| index).collect_tree();
         let mut attempts = 1..STARTS_MAX;
         loop {
             match self.place(&topic).await {
@@ -105,7 +106,7 @@ impl Reader {
         partitions: &[TopicPartition],
         spec: OffsetSpec,
     ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
-        let specs = partitions.iter().map(|at| (at.clone(), spec)).collect();
+        let specs = partitions.iter().map(|at| (at.clone(), spec)).collect_tree();
         let mut found = BTreeMap::new();
         for (at, listed) in
             self.admin.list_offsets_as(&specs, IsolationLevel::ReadUncommitted).await?

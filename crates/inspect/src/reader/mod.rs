@@ -19,6 +19,7 @@ use kalda_client::{
     Admin, Client, ConsumedRecord, Consumer, Error, ErrorCode, Seek, TopicPartition,
 };
 use kalda_filter::NoSchema;
+use kalda_model::CollectTree as _;
 use kalda_schemas::Versions;
 use tokio::time::Instant;
 
@@ -172,7 +173,7 @@ impl Reader {
         self.selection.end = End::Never;
         self.consumer = consumer(&self.client, &self.selection)?;
         let all = self.position.offsets.iter().filter(|(index, _)| !self.unplaced.contains(index));
-        let all = all.map(|(index, offset)| (self.at(*index), *offset..i64::MAX)).collect();
+        let all = all.map(|(index, offset)| (self.at(*index), *offset..i64::MAX)).collect_tree();
         self.assign(all)
     }
 
@@ -188,7 +189,7 @@ impl Reader {
             return Ok(0);
         }
         let ahead =
-            lags.map(|(at, range, lag)| (at.clone(), range.start + lag..range.end)).collect();
+            lags.map(|(at, range, lag)| (at.clone(), range.start + lag..range.end)).collect_tree();
         self.assign(ahead).map(|()| behind)
     }
 

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kalda_bucket::BucketError;
 use kalda_client::Boxed;
+use kalda_model::CollectTree as _;
 use kalda_records::erase::{self, Erased, Selection};
 
 use super::Order;
@@ -179,7 +180,8 @@ impl Repository {
 
     /// Unused bytes may be records of any topic that retention has passed, or of an interrupted backup.
     async fn blank_unused(&self, used: &BTreeMap<Pack, BTreeSet<Span>>) -> Result<()> {
-        let used: BTreeMap<_, _> = used.iter().map(|(pack, spans)| (pack.key(), spans)).collect();
+        let used: BTreeMap<_, _> =
+            used.iter().map(|(pack, spans)| (pack.key(), spans)).collect_tree();
         for (_, object) in self.packs().await? {
             let Some(spans) = used.get(&object.key) else {
                 self.delete(&object.key).await?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use kalda_client::{Admin, Boxed, BrokerId, OffsetSpec, TopicPartition};
 use kalda_env::Rng;
 use kalda_inspect::wait::Wait;
+use kalda_model::CollectTree as _;
 
 use super::{Bound, ErasurePlace, ErasureTarget, Kind, Mirrors, Order, Query, Reply, SetAside};
 use crate::error::{refuse, waiting_for};
@@ -105,7 +106,7 @@ pub async fn prepare(
     }
     let partitions = only.map_or(0..count, |only| only..only + 1);
     let latest = partitions.map(|index| (TopicPartition::new(topic, index), OffsetSpec::Latest));
-    let latest = latest.collect();
+    let latest = latest.collect_tree();
     let list = || async {
         let all = admin.list_offsets(&latest).await?.into_iter();
         all.map(|(at, listed)| Ok((listed.map_err(Error::about(&at))?, at))).collect::<Result<_>>()
@@ -343,7 +344,7 @@ impl ErasureReport {
 
     fn on_round(&mut self, mut places: Vec<(i32, ErasurePlace)>) {
         let of = |is: fn(&ErasurePlace) -> bool| -> BTreeSet<i32> {
-            places.iter().filter(|(_, it)| is(it)).filter_map(|(_, it)| it.partition).collect()
+            places.iter().filter(|(_, it)| is(it)).filter_map(|(_, it)| it.partition).collect_tree()
         };
         let (tiered, led) =
             (of(|it| it.is_tiered), of(|it| it.kind == Kind::Tier && !it.is_earlier));

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::admin::{Acl, ConfigResource, ResourceType};
+use kalda_model::{CollectTree as _, Tree as _};
 
 use super::reach::Reach;
 use super::rights::{by_digest, ignored, quota_digests};
@@ -88,7 +89,7 @@ impl Access {
         }
         let users = source.describe_scram_credentials(None).await.map_err(Into::into);
         let mut users: BTreeSet<_> =
-            shown("SCRAM users", users, notes)?.into_iter().map(|it| it.name).collect();
+            shown("SCRAM users", users, notes)?.into_iter().map(|it| it.name).collect_tree();
         if !users.is_empty() {
             for known in clusters.target.describe_scram_credentials(None).await? {
                 users.remove(&known.name);
@@ -135,8 +136,7 @@ async fn narrowed(
     let views = Views::in_both(clusters.source, target).await?;
     let reach = Reach::new(plan, &selected, target, &views);
     let (mut all, new): (Vec<_>, Vec<_>) = acls.into_iter().partition(|acl| here.contains(acl));
-    let names =
-        BTreeSet::from_iter(new.iter().filter(|it| reach.is_exceeded_by(it)).map(|it| &*it.name));
+    let names = BTreeSet::of(new.iter().filter(|it| reach.is_exceeded_by(it)).map(|it| &*it.name));
     if !names.is_empty() {
         notes(format!(
             "The ACLs for {} would also cover this cluster's own topics. They are copied for each mirrored topic alone.",

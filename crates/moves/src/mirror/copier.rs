@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec, Uuid};
+use kalda_model::{CollectTree as _, Tree as _};
 use kalda_protocol::messages::fetch::PartitionData;
 use kalda_protocol::messages::write_txn_markers::ImportPartition;
 use tokio::task::JoinSet;
@@ -111,9 +112,8 @@ pub(super) async fn run(shared: &Arc<dyn Host>, plan: &MirrorPlan, filter: &Filt
         let is_refused = failure.as_ref().is_some_and(|error| !error.is_retriable());
         let next = Instant::now() + if is_refused { REFUSED_PAUSE } else { TICK };
         let wanted = copier.wanted.clone();
-        let is_due = || {
-            host.retries() != retries || !is_refused && BTreeSet::from_iter(host.led()) != wanted
-        };
+        let is_due =
+            || host.retries() != retries || !is_refused && BTreeSet::of(host.led()) != wanted;
         let mut due = host.until(&is_due);
         while Instant::now() < next {
             if failure.is_none() {
@@ -138,7 +138,7 @@ pub(super) async fn run(shared: &Arc<dyn Host>, plan: &MirrorPlan, filter: &Filt
 
 impl Copier<'_> {
     async fn tick(&mut self) -> Result<()> {
-        self.wanted = self.host.led().into_iter().collect();
+        self.wanted = self.host.led().into_iter().collect_tree();
         self.drop_unwanted();
         for led in &self.wanted {
             self.led.entry(led.clone()).or_insert_with_key(|led| {
@@ -268,7 +268,7 @@ impl Copier<'_> {
         let general = failure.map(|error| Problem::general(format!("nothing is copied: {error}")));
         let problems: Vec<_> = problems.chain(general).collect();
         let mut report = self.host.report().lock();
-        let known: BTreeSet<_> = report.problems.iter().collect();
+        let known: BTreeSet<_> = report.problems.iter().collect_tree();
         problems.iter().filter(|it| !known.contains(it)).for_each(|it| self.host.warn(&it.text));
         (report.problems, report.has_begun) = (problems, true);
     }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::{Admin, Uuid};
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::elect_leaders::{ElectLeadersRequest, RaisedEpoch};
 use kalda_protocol::messages::metadata::MetadataRequest;
 
@@ -68,5 +69,5 @@ async fn read(admin: &Admin) -> Result<BTreeMap<String, Epochs>> {
             Epochs { topic_id: topic.topic_id, lowest: all().min()?, highest: all().max()? };
         Some((topic.name?, epochs))
     });
-    Ok(epochs.collect())
+    Ok(epochs.collect_tree())
 }

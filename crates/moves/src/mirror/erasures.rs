@@ -12,6 +12,7 @@ use kalda_client::{Admin, TopicPartition, Uuid};
 use kalda_extensions::calls::copies::Query;
 use kalda_extensions::state::ledger::{Entry, Follower, Ledger};
 use kalda_inspect::wait::Wait;
+use kalda_model::CollectTree as _;
 use tokio::time::Instant;
 
 use super::plan::ORIGIN;
@@ -137,7 +138,7 @@ impl Erasures {
             let sequence = self.topics.get(&id.to_string()).map_or(0, |followed| followed.sequence);
             Some((copy.name.clone(), (id, sequence)))
         });
-        followed.collect()
+        followed.collect_tree()
     }
 }
 

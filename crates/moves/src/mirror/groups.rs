@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kalda_client::admin::{GroupListing, ShareOffset};
 use kalda_client::{Admin, CommittedOffset, CommittedOffsets, ErrorCode, TopicPartition};
 use kalda_extensions::state::queue::Progress;
+use kalda_model::CollectTree as _;
 use tokio::task::JoinSet;
 
 use super::topics::TargetTopics;
@@ -123,7 +124,7 @@ impl Group {
         let cut = |(name, progress): (TopicPartition, Progress)| {
             ends.get(&name).map(|end| (name, progress.until(*end)))
         };
-        let progress: Progresses = all.into_iter().filter_map(cut).collect();
+        let progress: Progresses = all.into_iter().filter_map(cut).collect_tree();
         let (mut missing, mut here) = (offsets.clone(), CommittedOffsets::new());
         if !missing.is_empty() {
             let progress_here;
@@ -156,7 +157,7 @@ impl Group {
                 .missing
                 .iter()
                 .map(|(name, start)| (name.clone(), (start.offset, encoded(name))));
-            target.alter_share_group_progress(id, &starts.collect()).await
+            target.alter_share_group_progress(id, &starts.collect_tree()).await
         } else {
             target.alter_group_offsets(id, &self.missing).await
         };
@@ -240,7 +241,7 @@ pub(super) async fn note_own(clusters: Clusters<'_>, here: &TargetTopics, notes:
     let listed = list(clusters.target, &here.progress.switched_groups).await.unwrap_or_default();
     let all = here.unswitched().flat_map(super::requests::partitions).map(|it| (it, i64::MAX));
     let back = Clusters { source: clusters.target, target: clusters.source };
-    let mut own = compare(back, listed, &all.collect()).await.0;
+    let mut own = compare(back, listed, &all.collect_tree()).await.0;
     own.retain(|group| group.offsets.keys().any(|name| !group.here.contains_key(name)));
     if !own.is_empty() {
         let names = Vec::from_iter(own.into_iter().map(|it| it.listing.group_id)).join(", ");

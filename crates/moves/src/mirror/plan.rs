@@ -6,6 +6,7 @@ use std::time::Duration;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, TopicDescription};
 use kalda_client::{Admin, Client, Properties, Uuid};
 pub(super) use kalda_extensions::state::mirror::{FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING};
+use kalda_model::CollectTree as _;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 
@@ -80,7 +81,7 @@ impl MirrorPlan {
             registry: text(REGISTRY),
             topics: text(TOPICS),
             exclude: text(EXCLUDE),
-            skipped: text(SKIP).iter().flat_map(|it| it.split(',')).map(Into::into).collect(),
+            skipped: text(SKIP).iter().flat_map(|it| it.split(',')).map(Into::into).collect_tree(),
             producer_ids: ProducerIds { first, count },
         })
     }

@@ -6,6 +6,7 @@ use kalda_client::admin::{
     AlterOp, ConfigChange, ConfigResource, Operation, ResourceKind, TopicDescription,
 };
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
+use kalda_model::Tree as _;
 
 use super::plan::{ORIGIN, STATE, SWITCHING};
 use super::requests::{self, partitions};
@@ -41,7 +42,7 @@ pub(super) async fn check_rights(target: &Admin, topics: &[&TopicDescription]) -
 /// did not abort that, the replica would hold back its consumers when it leads again.
 pub(super) async fn check_replicas(target: &Admin, topics: &[&TopicDescription]) -> Result<()> {
     let brokers = target.endpoints(true).await?.nodes;
-    let down = BTreeSet::from_iter(brokers.iter().filter(|it| it.is_fenced).map(|it| it.node.id.0));
+    let down = BTreeSet::of(brokers.iter().filter(|it| it.is_fenced).map(|it| it.node.id.0));
     let mut affected = BTreeMap::new();
     for topic in topics {
         for partition in &topic.partitions {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange};
 use kalda_extensions::state::life::Stamp;
+use kalda_model::CollectTree as _;
 
 use super::MirrorPlan;
 use super::plan::{alter, alter_list};
@@ -39,7 +40,7 @@ impl Progress {
         let list = |name: &str| {
             let items = settings.get(name).into_iter().flat_map(|it| it.split(','));
             let plain = |it: &str| it.replace("%2C", ",").replace("%20", " ").replace("%25", "%");
-            items.filter(|item| !item.is_empty()).map(plain).collect()
+            items.filter(|item| !item.is_empty()).map(plain).collect_tree()
         };
         Ok(Self {
             switched_groups: list(SWITCHED_GROUPS),

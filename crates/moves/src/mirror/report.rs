@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_inspect::wait::Wait;
+use kalda_model::Tree as _;
 use serde::{Deserialize, Serialize};
 
 use super::MirrorPlan;
@@ -155,7 +156,7 @@ pub async fn status(target: &Admin) -> Result<Status> {
     survey.problems.sort();
     survey.problems.dedup();
     // An earlier leader reports the same.
-    survey.notes.extend(std::collections::BTreeSet::from_iter(losses));
+    survey.notes.extend(std::collections::BTreeSet::of(losses));
     Ok(Status { plan: Some(plan), has_begun, survey })
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, OffsetSpec, TopicPartition, Uuid};
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::fetch::PartitionData;
 use kalda_protocol::messages::write_txn_markers::ImportPartition;
 
@@ -45,7 +46,12 @@ pub(super) fn position(name: TopicPartition, topic_id: Uuid, offset: i64) -> Pos
 }
 
 pub(super) async fn topics(admin: &Admin) -> Result<Topics> {
-    Ok(admin.describe_all_topics().await?.into_iter().map(|it| (it.name.clone(), it)).collect())
+    Ok(admin
+        .describe_all_topics()
+        .await?
+        .into_iter()
+        .map(|it| (it.name.clone(), it))
+        .collect_tree())
 }
 
 pub(super) fn partitions(topic: &TopicDescription) -> impl Iterator<Item = TopicPartition> {
@@ -64,12 +70,12 @@ pub(super) async fn offsets(
     partitions: impl IntoIterator<Item = TopicPartition>,
     spec: OffsetSpec,
 ) -> Result<Offsets> {
-    let wanted: BTreeMap<_, _> = partitions.into_iter().map(|it| (it, spec)).collect();
+    let wanted: BTreeMap<_, _> = partitions.into_iter().map(|it| (it, spec)).collect_tree();
     if wanted.is_empty() {
         return Ok(Offsets::new());
     }
     let listed = admin.list_offsets(&wanted).await?.into_iter();
-    Ok(listed.filter_map(|(name, listed)| Some((name, listed.ok()?.offset?.0))).collect())
+    Ok(listed.filter_map(|(name, listed)| Some((name, listed.ok()?.offset?.0))).collect_tree())
 }
 
 /// Fetches committed batches with their markers and aborted records.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::OffsetSpec::Latest;
+use kalda_model::Tree as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::findings::{self, Finding, Kind};
@@ -33,7 +34,7 @@ pub(super) async fn run(host: &dyn Host, plan: &MirrorPlan, filter: &Filter) -> 
             own.retain(|it| it.partition == led.name.partition && it.obstacle().is_some());
             (led, own)
         });
-        let open = BTreeMap::from_iter(open.filter(|(_, own)| !own.is_empty()));
+        let open = BTreeMap::of(open.filter(|(_, own)| !own.is_empty()));
         if open.is_empty() {
             continue;
         }

@@ -9,6 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kalda_client::Admin;
 use kalda_client::admin::{Acl, AclFilter, PatternFilter, QuotaEntity, Quotas, ResourceKind};
+use kalda_model::{CollectTree as _, Tree as _};
 use ring::digest::SHA256;
 
 use super::plan::{Filter, ORIGIN};
@@ -62,8 +63,11 @@ impl Rights {
         {
             progress::write_stamp(target, &stamp).await?;
         }
-        let before: BTreeSet<_> =
-            stored.iter().chain(self.0.iter().filter(|_| !stored.is_empty())).cloned().collect();
+        let before: BTreeSet<_> = stored
+            .iter()
+            .chain(self.0.iter().filter(|_| !stored.is_empty()))
+            .cloned()
+            .collect_tree();
         let mut changes = Changes::default();
         if let Some(quotas) = quotas {
             changes.add_quotas(&quotas, &cluster_state::quotas(target).await?, &before);
@@ -153,7 +157,7 @@ impl Changes {
             .iter()
             .chain(here)
             .flat_map(|(entity, it)| it.keys().map(move |name| (entity, name)));
-        for (entity, name) in BTreeSet::from_iter(all) {
+        for (entity, name) in BTreeSet::of(all) {
             let [is, own] = [source, here].map(|it| it.get(entity)?.get(name).copied());
             let [of_name, of_value] = quota_digests(entity, name, is);
             let has_changed = before.contains(&of_name) && !before.contains(&of_value);
@@ -211,7 +215,7 @@ pub(super) fn by_digest(acls: Vec<Acl>) -> BTreeMap<String, Acl> {
         let codes = [it.resource_type, it.pattern_type, it.operation, it.permission_type];
         (digest(&(codes, it.resource_name, it.principal, it.host)), acl)
     };
-    acls.into_iter().map(named).collect()
+    acls.into_iter().map(named).collect_tree()
 }
 
 fn exactly(acl: &Acl) -> AclFilter {

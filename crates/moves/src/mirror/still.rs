@@ -6,6 +6,7 @@ use std::time::Duration;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{CommittedOffsets, OffsetSpec::Latest};
 use kalda_inspect::wait::Wait;
+use kalda_model::CollectTree as _;
 use tokio::time::{Instant, sleep_until};
 
 use super::fence::Fence;
@@ -174,7 +175,8 @@ async fn look_at_groups(
     let mut concerned = Vec::new();
     if let Scope::Groups(names) = scope {
         listed.retain(|it| names.contains(&it.group_id));
-        let known: BTreeSet<_> = listed.iter().map(|it| &it.group_id).chain(&switched).collect();
+        let known: BTreeSet<_> =
+            listed.iter().map(|it| &it.group_id).chain(&switched).collect_tree();
         if let Some(name) = names.iter().find(|name| !known.contains(name)) {
             return refuse(format!("the source does not show a group {name}"));
         }

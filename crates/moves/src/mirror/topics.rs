@@ -7,6 +7,7 @@ use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
 use kalda_client::{Admin, ErrorCode};
 use kalda_extensions::settings::Purpose;
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
+use kalda_model::CollectTree as _;
 
 use super::fence::is_fence;
 use super::findings::{FINDINGS, Finding};
@@ -226,7 +227,7 @@ impl Changes {
             self.notes.push(format!("{}: it gets {brokers} instead of {had} replicas", topic.name));
         }
         // With the defaults of the target, retention could delete the first records at once.
-        let mut configs: Settings = it.effective.into_iter().chain(it.own).collect();
+        let mut configs: Settings = it.effective.into_iter().chain(it.own).collect_tree();
         configs.insert(STATE.to_owned(), FOLLOWING.to_owned());
         configs.insert(ORIGIN.to_owned(), plan.origin_of(topic));
         self.new.push(NewTopic {
@@ -291,5 +292,5 @@ fn differences(source: &TopicSettings, target: &TopicSettings) -> BTreeMap<Strin
             || EFFECTIVE.contains(&name.as_str()))
     });
     let set = effective.chain(own).map(|(name, value)| (name.clone(), Some(value.clone())));
-    set.chain(removed.map(|name| (name.clone(), None))).collect()
+    set.chain(removed.map(|name| (name.clone(), None))).collect_tree()
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use kalda_client::OffsetSpec::{Earliest, Latest};
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, ErrorCode, TopicPartition, Uuid};
+use kalda_model::CollectTree as _;
 
 use super::access::Access;
 use super::compacted::Removed;
@@ -145,7 +146,7 @@ async fn ranges(
             |(starts, ends): &(Offsets, Offsets)| Some(*starts.get(name)?..*ends.get(name)?);
         Some((name.clone(), Ranges { here: range(&here)?, there: range(&there)? }))
     });
-    Ok(both.collect())
+    Ok(both.collect_tree())
 }
 
 /// One partition in both clusters.

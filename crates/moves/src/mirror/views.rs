@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::{Admin, TopicPartition};
+use kalda_model::CollectTree as _;
 
 use super::plan::STATE;
 use super::requests;
@@ -66,6 +67,6 @@ impl Views {
     async fn among(source: &Admin, here: &TargetTopics, names: &[String]) -> Result<Self> {
         let all = topic_settings::read_each(source, names).await?.into_iter();
         let views = all.filter_map(|(name, it)| Some((name, it.ok()?.own.remove(VIEW_SOURCE)?)));
-        Ok(Self(views.filter(|(_, shown)| here.own(shown, STATE).is_some()).collect()))
+        Ok(Self(views.filter(|(_, shown)| here.own(shown, STATE).is_some()).collect_tree()))
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kalda_client::{OffsetSpec, TopicPartition, Uuid};
+use kalda_model::CollectTree as _;
 use tokio::task::JoinSet;
 
 use super::RestorePlan;
@@ -56,7 +57,7 @@ pub(super) async fn fill_topics(
     }
     let continued = recovered.topics.values().flat_map(|it| &it.histories);
     let pieces = partitions.values().chain(continued).flat_map(|history| &history.pieces);
-    let blocks = pieces.flat_map(|piece| &piece.producers).copied().collect();
+    let blocks = pieces.flat_map(|piece| &piece.producers).copied().collect_tree();
     let producers = match marks.any() {
         Some(mark) => ProducerIds::new(blocks, mark.moved_to),
         None => ProducerIds::reserve(&leaders.admin, blocks).await?,
@@ -102,10 +103,10 @@ async fn fill_all(
 ) -> Result<Offsets> {
     let admin = &filling.leaders.admin;
     let mut ends: Offsets =
-        partitions.keys().filter_map(|it| Some((it.clone(), marks.end(it)?))).collect();
+        partitions.keys().filter_map(|it| Some((it.clone(), marks.end(it)?))).collect_tree();
     partitions.retain(|partition, _| !ends.contains_key(partition));
     let begun =
-        partitions.keys().filter(|it| it.partition == 0).map(|it| (it.clone(), 0)).collect();
+        partitions.keys().filter(|it| it.partition == 0).map(|it| (it.clone(), 0)).collect_tree();
     marks.write(admin, &begun, filling.mark(false)).await?;
     let pieces = partitions.values().flat_map(|history| &history.pieces);
     filling.repository.meter().on_due(pieces.map(|piece| piece.len).sum());

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use kalda_client::admin::GroupListing;
 use kalda_client::{Admin, CommittedOffset, CommittedOffsets, ErrorCode, TopicPartition};
+use kalda_model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
 use crate::leaders::Offsets;
@@ -36,7 +37,7 @@ pub(crate) async fn unfinished_topics(
     groups: &[GroupListing],
 ) -> Result<BTreeSet<String>> {
     let all = Marks::all(admin, groups).await?;
-    Ok(all.iter().flat_map(|it| it.found.keys()).map(|it| it.topic.to_string()).collect())
+    Ok(all.iter().flat_map(|it| it.found.keys()).map(|it| it.topic.to_string()).collect_tree())
 }
 
 impl Marks {
@@ -90,7 +91,7 @@ impl Marks {
         let all: Vec<_> = offsets.iter().map(marked).collect();
         // The commit of a request is one batch, whose size is limited.
         for some in all.chunks(1000) {
-            let some = some.iter().cloned().collect();
+            let some = some.iter().cloned().collect_tree();
             admin
                 .alter_group_offsets(&self.group, &some)
                 .await

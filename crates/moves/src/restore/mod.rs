@@ -25,6 +25,7 @@ use std::sync::Arc;
 
 use kalda_client::Admin;
 use kalda_client::admin::{ConfigResource, NewTopic, Operation, ResourceType, TopicDescription};
+use kalda_model::CollectTree as _;
 
 use crate::cluster_state::{self, ClusterState};
 use crate::error::refuse;
@@ -195,7 +196,7 @@ pub async fn restore(
     shortfalls.append(&mut recovered.shortfalls);
     let of_topics = of_topics.into_iter().map(|(name, it)| (ConfigResource::topic(&name), it));
     let settings = others.into_iter().chain(of_topics).filter(|(_, it)| !it.is_empty());
-    let settings = settings.map(|(resource, it)| (title(&resource), it)).collect();
+    let settings = settings.map(|(resource, it)| (title(&resource), it)).collect_tree();
     let backups = plan.snapshot.numbers;
     Ok(Restored { backups, time_ms, topics, groups: group_count, settings, shortfalls })
 }
@@ -248,7 +249,7 @@ impl RestorePlan {
         let mut names = self.names.clone();
         names.extend(recovered.topics.keys().map(|it| (it.clone(), it.clone())));
         let mut groups = Groups::read(repository, &self.snapshot, &names, notes).await?;
-        let used = recovered.topics.keys().map(String::as_str).collect();
+        let used = recovered.topics.keys().map(String::as_str).collect_tree();
         groups.keep_newer(admin, &used).await?;
         Ok(groups)
     }
@@ -351,7 +352,8 @@ fn names(
         notes(format!("{name} {doubt}."));
     }
     let renamed = |name: &String| (name.clone(), options.renames.get(name).unwrap_or(name).clone());
-    let names: BTreeMap<_, _> = snapshot.topics.keys().filter(is_chosen).map(renamed).collect();
+    let names: BTreeMap<_, _> =
+        snapshot.topics.keys().filter(is_chosen).map(renamed).collect_tree();
     if names.is_empty() && options.filter.is_some() {
         let mut elsewhere = snapshot.left_out.iter().filter(|(name, _)| is_chosen(name));
         let hint =

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use kalda_extensions::state::life::Stamp;
+use kalda_model::CollectTree as _;
 
 use super::reach::Shortfall;
 use super::shrunk::{self, Shrunk, Verdicts};
@@ -150,7 +151,7 @@ fn whole(manifest: Manifest) -> Snapshot {
         numbers: vec![summary.number],
         times: Times { at_ms: None, decided_ms: summary.time_ms },
         base_ms: Some(summary.time_ms),
-        topics: topics.into_iter().map(|topic| split(topic, history)).collect(),
+        topics: topics.into_iter().map(|topic| split(topic, history)).collect_tree(),
         state,
         left_out,
         lacks_coordinator,

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_model::CollectTree as _;
 use kalda_records::{BatchIter, BatchView, EndTxnMarker, TimestampType};
 
 use super::cut::each_record;
@@ -130,7 +131,7 @@ fn keep_transactions_whole(
     }
     let cause =
         format!("later transactions are left out, because {shortest} may lack a part of them");
-    let names: BTreeSet<_> = holed.iter().map(|it| (it.topic.clone(), it.partition)).collect();
+    let names: BTreeSet<_> = holed.iter().map(|it| (it.topic.clone(), it.partition)).collect_tree();
     committing.retain(|it| !names.contains(&(it.topic.clone(), it.partition)));
     Ok(committing
         .into_iter()

@@ -11,6 +11,7 @@ use kalda_extensions::calls::store::{StoredPartition, StoredTopic};
 use kalda_extensions::settings::Purpose;
 use kalda_extensions::state::life::Relation;
 use kalda_extensions::state::store::{RECOVERY, RESTORING, Restoring};
+use kalda_model::{CollectTree as _, Tree as _};
 
 use super::fill::Filling;
 use super::marks::Marks;
@@ -102,7 +103,7 @@ impl Recovered {
 
     /// All topics that come from the store.
     pub(super) fn names(&self) -> BTreeSet<&String> {
-        self.recovery.iter().flat_map(|it| it.ids.keys()).chain(self.topics.keys()).collect()
+        self.recovery.iter().flat_map(|it| it.ids.keys()).chain(self.topics.keys()).collect_tree()
     }
 
     /// Compares the logs of the topics `here` with the backup.
@@ -189,7 +190,7 @@ impl Recovered {
                     topic.closed = Some(Restoring::Backup);
                 }
                 // The next attempt must find a diverged log again.
-                let at = |offset| Offsets::from_iter(fits.then(|| (name.clone(), offset)));
+                let at = |offset| Offsets::of(fits.then(|| (name.clone(), offset)));
                 marks.write(&leaders.admin, &at(tail.seam), filling.mark(false)).await?;
                 let appended = tail.append(filling).await?;
                 end = appended.end;
@@ -333,7 +334,7 @@ async fn recovered_earlier(
     options: &RestoreOptions<'_>,
 ) -> Result<BTreeMap<String, String>> {
     let here = admin.describe_all_topics().await?.into_iter().filter(|it| !it.is_internal);
-    let mut ids: BTreeMap<_, _> = here.map(|it| (it.name, it.id.to_string())).collect();
+    let mut ids: BTreeMap<_, _> = here.map(|it| (it.name, it.id.to_string())).collect_tree();
     ids.retain(|name, id| {
         snapshot.topics.get(name).is_some_and(|it| it.0.id == *id)
             && (options.filter.is_none() || options.selects(name))

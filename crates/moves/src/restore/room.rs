@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kalda_client::admin::{ConfigResource, LogDir, ResourceType};
 use kalda_client::{Admin, BrokerId};
-use kalda_model::Capacity;
+use kalda_model::{Capacity, CollectTree as _};
 
 use super::point::{History, Snapshot};
 use super::topics::Planned;
@@ -49,7 +49,7 @@ pub(super) async fn check_disks(
     planned: &[Planned],
     notes: Notes<'_>,
 ) -> Result<()> {
-    let names: BTreeSet<_> = planned.iter().map(Planned::name).collect();
+    let names: BTreeSet<_> = planned.iter().map(Planned::name).collect_tree();
     let mut rooms = Vec::new();
     for node in admin.nodes().await? {
         match room(admin, node.id, &names).await {

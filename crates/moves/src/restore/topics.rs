@@ -6,6 +6,7 @@ use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
 use kalda_client::{Admin, ErrorCode, OffsetSpec, Uuid};
 use kalda_extensions::settings::Purpose;
 use kalda_extensions::tables;
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 
 use super::marks::Marks;
@@ -103,7 +104,7 @@ impl Planned {
 /// Checks that each topic can be created, is empty, or belongs to an earlier attempt.
 pub(super) async fn check(leaders: &Leaders, planned: &mut [Planned], marks: &Marks) -> Result<()> {
     let existing = leaders.refresh().await?;
-    let by_name: BTreeMap<_, _> = existing.iter().map(|topic| (&topic.name, topic)).collect();
+    let by_name: BTreeMap<_, _> = existing.iter().map(|topic| (&topic.name, topic)).collect_tree();
     let mut unmarked: Vec<&TopicDescription> = Vec::new();
     let mut missing = Vec::new();
     for Planned { new, exists, .. } in planned {
@@ -153,7 +154,7 @@ pub(super) async fn settings(
         all.extend(topic.new.configs.clone());
         (topic.new.name.clone(), all)
     };
-    Ok(planned.iter().map(of_topic).collect())
+    Ok(planned.iter().map(of_topic).collect_tree())
 }
 
 /// Tries the topics with all their [`settings`] against the rights of the user and the rules for topics.
@@ -195,7 +196,7 @@ async fn defaults(admin: &Admin, unused: &str) -> Result<Settings> {
         CreateTopicsRequest { topics: vec![trial], validate_only: true, ..Default::default() };
     let result = any_broker(admin).await?.call(&request).await?.topics.pop();
     let configs = result.and_then(|it| it.configs).unwrap_or_default();
-    Ok(configs.into_iter().filter_map(|it| Some((it.name, it.value?))).collect())
+    Ok(configs.into_iter().filter_map(|it| Some((it.name, it.value?))).collect_tree())
 }
 
 /// Returns the id of each topic when it has its settings. Producers must wait until it is [opened](closed::open).
@@ -220,7 +221,7 @@ pub(super) async fn create(
         }
     }
     let existing = planned.iter().filter(|it| it.exists && !it.is_view());
-    let wanted = existing.map(|it| (it.name(), it.replicas())).collect();
+    let wanted = existing.map(|it| (it.name(), it.replicas())).collect_tree();
     replicas::add(admin, &wanted).await?;
     let names: Vec<String> = planned.iter().map(|it| it.new.name.clone()).collect();
     if names.is_empty() {
@@ -228,7 +229,7 @@ pub(super) async fn create(
     }
     let look = || async {
         let ids: BTreeMap<_, _> =
-            leaders.refresh().await?.into_iter().map(|it| (it.name, it.id)).collect();
+            leaders.refresh().await?.into_iter().map(|it| (it.name, it.id)).collect_tree();
         let effective = topic_settings::read(admin, &names).await?;
         match names.iter().find(|name| !ids.contains_key(*name) || !effective.contains_key(*name)) {
             Some(name) => Err(waiting_for(format!("the topic {name} and its settings"))),

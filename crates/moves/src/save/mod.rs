@@ -23,6 +23,7 @@ use std::time::Duration;
 use kalda_client::Boxed;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::create_partitions::STAGING_PREFIX;
 use parking_lot::Mutex;
 
@@ -287,15 +288,15 @@ async fn begin(
     let left_out = select(&mut described, &scope.selection, outset.previous.as_ref())?;
     let mut topics = Retries::in_cluster(admin).repeat(|| describe(&leaders, &described)).await?;
     let views: BTreeSet<_> =
-        topics.iter().filter(|it| it.source().is_some()).map(|it| &it.name).collect();
+        topics.iter().filter(|it| it.source().is_some()).map(|it| &it.name).collect_tree();
     described.retain(|topic| !views.contains(&topic.name));
     let known: BTreeSet<_> =
-        outset.topics.iter().map(|it| (it.id.to_string(), it.name.clone())).collect();
+        outset.topics.iter().map(|it| (it.id.to_string(), it.name.clone())).collect_tree();
     let is_new = |it: &&TopicDescription| !known.contains(&(it.id.to_string(), it.name.clone()));
     let new = Vec::from_iter(described.iter().filter(is_new));
     starts.extend(readable.offsets(&new, OffsetSpec::Earliest).await?);
     let mut earlier: BTreeMap<_, _> =
-        base.topics.into_iter().map(|it| ((it.id, it.name), it.partitions)).collect();
+        base.topics.into_iter().map(|it| ((it.id, it.name), it.partitions)).collect_tree();
     for topic in topics.iter_mut().filter(|it| it.source().is_none()) {
         let identity = (topic.id.clone(), topic.name.clone());
         let certain = if known.contains(&identity) { &outset.ends } else { &Offsets::new() };
@@ -330,7 +331,7 @@ fn select(
     }
     let others = topics.extract_if(.., |it| it.name != OFFSETS_TOPIC && !selection.has(&it.name));
     let left_out: BTreeMap<_, _> =
-        others.map(|it| (it.name.clone(), last.remove(&it.name).flatten())).collect();
+        others.map(|it| (it.name.clone(), last.remove(&it.name).flatten())).collect_tree();
     if !left_out.is_empty() && topics.iter().all(|it| it.name == OFFSETS_TOPIC) {
         return refuse("the patterns select no topic of this cluster");
     }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{OffsetSpec, TopicPartition};
 use kalda_extensions::state::life::Stamp;
+use kalda_model::CollectTree as _;
 
 use super::continuity::{self, Doubt};
 use super::readable::Readable;
@@ -156,7 +157,7 @@ async fn check_losses(
     previous: &Manifest,
     rewound: &BTreeSet<TopicPartition>,
 ) -> Result<()> {
-    let names: BTreeSet<_> = rewound.iter().map(|it| it.topic.to_string()).collect();
+    let names: BTreeSet<_> = rewound.iter().map(|it| it.topic.to_string()).collect_tree();
     let settings = topic_settings::read(&readable.leaders.admin, &Vec::from_iter(names)).await?;
     let is_loss =
         |it: &&TopicPartition| settings.get(&*it.topic).is_some_and(|it| !it.allows_unclean);

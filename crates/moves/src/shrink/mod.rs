@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use kalda_client::OffsetSpec::{Earliest, Latest};
 use kalda_client::{Admin, CommittedOffset, TopicPartition, Uuid};
+use kalda_model::CollectTree as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::error::{refuse, waiting_for};
@@ -421,7 +422,7 @@ impl Work<'_> {
             let (plan, offsets) = self.outcome(merge, &group);
             if offsets != merge.last().new_ends {
                 let staged = |(index, offset)| (self.staged(index), CommittedOffset::at(offset));
-                let offsets = offsets.into_iter().enumerate().map(staged).collect();
+                let offsets = offsets.into_iter().enumerate().map(staged).collect_tree();
                 let committed = self.topic.admin().alter_group_offsets(&group.id, &offsets).await;
                 committed.map_err(Error::about(format!("group {}", group.id)))?;
             }

@@ -2,7 +2,7 @@
 //! brokers would delete records because of the shrink.
 
 use kalda_client::{BrokerId, ErrorCode, OffsetSpec};
-use kalda_model::Capacity;
+use kalda_model::{Capacity, CollectTree as _};
 use kalda_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use kalda_protocol::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
 
@@ -169,7 +169,7 @@ async fn settings(
         return Ok(None);
     }
     check(result.error_code, result.error_message)?;
-    Ok(Some(result.configs.into_iter().filter_map(|it| Some((it.name, it.value?))).collect()))
+    Ok(Some(result.configs.into_iter().filter_map(|it| Some((it.name, it.value?))).collect_tree()))
 }
 
 fn used(directory: &DescribeLogDirsResult) -> u64 {

@@ -9,6 +9,7 @@ use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec, Top
 use kalda_extensions::calls::copies;
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
 use kalda_inspect::wait::Wait;
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::write_txn_markers::{ImportPartition, WriteTxnMarkersRequest};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -180,7 +181,7 @@ impl Topic {
     /// All offsets, if compaction could remove any. The copy may have to count the records again.
     pub(super) fn needs(&self) -> Needs {
         let compacted = self.described.partitions.iter().filter(|_| self.tombstone_life.is_some());
-        compacted.map(|partition| ((self.described.id, partition.index), 0)).collect()
+        compacted.map(|partition| ((self.described.id, partition.index), 0)).collect_tree()
     }
 
     /// Asks all brokers, because followers serve consumers too. Apache Kafka tells nothing.
@@ -204,7 +205,7 @@ impl Topic {
             all.open.extend(open.map(|it| {
                 format!("{name} has a transaction in progress, of producer {}", it.producer_id)
             }));
-            all.by_partition.push(known.iter().map(|it| it.producer_id).collect());
+            all.by_partition.push(known.iter().map(|it| it.producer_id).collect_tree());
         }
         Ok(all)
     }

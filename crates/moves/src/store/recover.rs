@@ -11,7 +11,7 @@ use kalda_client::{Admin, BrokerId, TopicPartition};
 use kalda_extensions::calls::store::{Finding, StoredPartition, StoredTopic, Task, Wanted};
 use kalda_extensions::jobs::{STORE, State};
 use kalda_extensions::state::store::{self as state, RECOVERY};
-use kalda_model::LeaderEpoch;
+use kalda_model::{CollectTree as _, LeaderEpoch};
 use kalda_protocol::ErrorCode;
 use tokio::time::Instant;
 
@@ -126,7 +126,7 @@ impl Recovery {
             .await?
             .into_iter()
             .map(|it| (it.name, it.id.to_string()))
-            .collect();
+            .collect_tree();
         let cluster_id = admin.describe_cluster().await?.cluster_id.unwrap_or_default();
         for finding in super::run(admin, broker, Task::List, seen).await? {
             match finding {
@@ -275,7 +275,7 @@ impl Recovery {
             .iter()
             .filter(|it| is_compacted(&it.0.configs))
             .map(|it| &it.0.name)
-            .collect();
+            .collect_tree();
         for it in
             self.partitions.iter_mut().filter(|it| it.missing > 0 && compacted.contains(&it.topic))
         {
@@ -336,7 +336,7 @@ impl Recovery {
 
     /// The replicas without a log, and whether the metadata has all topics with their leaders.
     async fn lacking(&self, admin: &Admin) -> Result<(BTreeSet<(TopicPartition, i32)>, bool)> {
-        let names: BTreeSet<_> = self.topics.iter().map(|it| &it.0.name).collect();
+        let names: BTreeSet<_> = self.topics.iter().map(|it| &it.0.name).collect_tree();
         let mut topics = admin.describe_all_topics().await?;
         topics.retain(|it| names.contains(&it.name));
         let (mut lacking, mut is_listed) = (BTreeSet::new(), topics.len() == names.len());

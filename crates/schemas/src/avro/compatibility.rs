@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_model::CollectTree as _;
+
 use super::{Avro, Field, Kind, Type, split};
 use crate::comparison::{Change, Comparison, Incompatibility, Rules};
 
@@ -66,7 +68,7 @@ impl Rules for Resolution<'_> {
             }
             (Kind::Enum { symbols: written, .. }, Kind::Enum { symbols, default: None }) => {
                 self.state.steps.add(written.len() + symbols.len())?;
-                let known: BTreeSet<_> = symbols.iter().map(String::as_str).collect();
+                let known: BTreeSet<_> = symbols.iter().map(String::as_str).collect_tree();
                 for symbol in written.iter().filter(|it| !known.contains(it.as_str())) {
                     self.state.report(
                         "MISSING_ENUM_SYMBOLS",
@@ -93,7 +95,7 @@ impl Resolution<'_> {
         let Change { writer: written, reader: read } = self.schemas;
         self.state.steps.add(branches.reader.len())?;
         let named: BTreeMap<_, _> =
-            branches.reader.iter().map(|it| (read.types[*it].name(), *it)).collect();
+            branches.reader.iter().map(|it| (read.types[*it].name(), *it)).collect_tree();
         for &writer in branches.writer {
             let same = named.get(written.types[writer].name());
             if !self.any_fits(&mut same.map(|&reader| Change { writer, reader }).into_iter())? {
@@ -125,7 +127,7 @@ impl Resolution<'_> {
     fn fields(&mut self, fields: Change<&Vec<Field>>) -> Result<(), String> {
         self.state.steps.add(fields.writer.len())?;
         let written: BTreeMap<_, _> =
-            fields.writer.iter().map(|it| (it.name.as_str(), it.index)).collect();
+            fields.writer.iter().map(|it| (it.name.as_str(), it.index)).collect_tree();
         for Field { name, index, default, notes, .. } in fields.reader {
             self.state.steps.add(1 + notes.aliases.len())?;
             match [name].into_iter().chain(&notes.aliases).find_map(|it| written.get(it.as_str())) {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use kalda_model::CollectTree as _;
+
 use super::{Avro, Kind, Type};
 use crate::{Slot, Takes};
 
@@ -15,7 +17,7 @@ impl Avro {
             Kind::Record(fields) => &fields[..],
             _ => &[],
         });
-        fields.map(|it| &*it.name).collect()
+        fields.map(|it| &*it.name).collect_tree()
     }
 
     pub(crate) fn slot(&self, field: Option<&str>) -> Option<Slot> {

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_model::CollectTree as _;
+
 use super::shape::{Part, Shape};
 use super::twins::Twins;
 use super::{ANYTHING, JsonSchema, NOTHING, Node, is_multiple, names, order};
@@ -199,7 +201,7 @@ impl Inclusion<'_> {
             .iter()
             .zip(0..)
             .map(|(it, at)| (self.fingerprint(*it, other_side), at))
-            .collect();
+            .collect_tree();
         let mut next = 0;
         for &member in own {
             // An unchanged member has a twin, and a changed one seldom moves.
@@ -347,7 +349,7 @@ impl Inclusion<'_> {
     }
 
     fn requirements(&mut self, nodes: Change<&Node>) -> Result<(), String> {
-        let required: BTreeSet<_> = names(&nodes.writer.plain["required"]).collect();
+        let required: BTreeSet<_> = names(&nodes.writer.plain["required"]).collect_tree();
         for name in names(&nodes.reader.plain["required"]).filter(|it| !required.contains(it)) {
             let property = nodes.reader.map("properties").get(name);
             if !property.is_some_and(|it| self.schemas.reader.nodes[*it].has("default")) {
@@ -359,7 +361,7 @@ impl Inclusion<'_> {
         }
         for (name, needed) in nodes.reader.dependencies() {
             let given: BTreeSet<_> =
-                names(&nodes.writer.plain["dependentRequired"][name]).collect();
+                names(&nodes.writer.plain["dependentRequired"][name]).collect_tree();
             if names(needed).any(|it| !given.contains(it)) {
                 self.state.report(
                     "DEPENDENCY_ARRAY_EXTENDED",

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_json::Json;
+use kalda_model::CollectTree as _;
 use serde_json::json;
 
 use crate::columns::NESTING_MAX;
@@ -64,12 +65,12 @@ impl Sample {
         let format = ["date", "date-time"].into_iter().find(|it| schema["format"] == *it);
         let properties = schema["properties"].as_object().into_iter().flatten();
         Self {
-            types: types.into_iter().filter(has).collect(),
-            formats: has(&"string").then_some(format).into_iter().collect(),
+            types: types.into_iter().filter(has).collect_tree(),
+            formats: has(&"string").then_some(format).into_iter().collect_tree(),
             items: schema.get("items").map(|it| Self::of_nullable(it).into()),
             properties: properties
                 .map(|(name, it)| (name.clone(), Self::of_nullable(it)))
-                .collect(),
+                .collect_tree(),
             count: 0,
         }
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use kalda_json::{Map, Tape, Value};
+use kalda_model::CollectTree as _;
 
 use super::{ANYTHING, Demands, JsonSchema, NOTHING, Node, TYPES, identity};
 use crate::{Import, json, limits};
@@ -176,7 +177,7 @@ impl<'a> Parser<'a> {
                 json::elements(value)
             };
             let mut allowed: BTreeSet<_> =
-                values.iter().map(|it| identity(Tape::from(it).root())).collect();
+                values.iter().map(|it| identity(Tape::from(it).root())).collect_tree();
             allowed.retain(|it| node.allowed.as_ref().is_none_or(|before| before.contains(it)));
             node.allowed = Some(allowed);
         } else if let Some(is_valid) = is_valid(keyword, value) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_json::Json;
+use kalda_model::CollectTree as _;
 
 use super::merged::{ANY, ARRAY, BOOLEAN, INTEGER, NUMBER, OBJECT, STRING};
 use super::{ANYTHING, JsonSchema, NOTHING, Node, names};
@@ -16,7 +17,7 @@ impl JsonSchema {
             .keys()
             .flat_map(|it| self.nodes[*it].map("properties").keys())
             .map(|it| &**it)
-            .collect()
+            .collect_tree()
     }
 
     pub(crate) fn slot(&self, field: Option<&str>) -> Option<Slot> {
@@ -59,7 +60,7 @@ impl JsonSchema {
             (STRING, string.max().unwrap_or(Takes::Text)),
         ];
         Slot {
-            takes: kinds.iter().filter(|it| it.0 & types != 0).map(|it| it.1).collect(),
+            takes: kinds.iter().filter(|it| it.0 & types != 0).map(|it| it.1).collect_tree(),
             is_nullable: indexes.iter().all(|it| self.validate_at(*it, Json::Null).is_ok()),
             is_optional: false,
         }

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use kalda_model::CollectTree as _;
+
 use super::syntax::Label;
 use super::types::{Field, Kind, Message, Scalar};
 use super::{Protobuf, within};
@@ -115,7 +117,7 @@ impl Wire<'_> {
         // A oneof can go only as a whole.
         let kept =
             writer.fields.iter().filter(is_kept).filter_map(|it| Some(&writer.oneofs[it.oneof?]));
-        let kept: BTreeSet<_> = kept.chain(&reader.oneofs).map(String::as_str).collect();
+        let kept: BTreeSet<_> = kept.chain(&reader.oneofs).map(String::as_str).collect_tree();
         for field in writer.fields.iter().filter(|it| !is_kept(it)) {
             let code = match field.oneof {
                 Some(at) if kept.contains(writer.oneofs[at].as_str()) => "ONEOF_FIELD_REMOVED",

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use kalda_model::Tree as _;
+
 use super::syntax::{Message, Options};
 use super::types::{Kind, Types};
 use super::{Protobuf, options};
@@ -40,7 +42,7 @@ impl Protobuf {
     fn missing_import(&self) -> Option<String> {
         let known = Types::well_known();
         let imports = self.file.imports.iter().map(|(_, path)| path).chain(&self.supplied.public);
-        let imports = BTreeSet::from_iter(imports);
+        let imports = BTreeSet::of(imports);
         let mut fields = self.types.messages[self.first_own..].iter().flat_map(|it| &it.fields);
         fields.find_map(|field| {
             let name = match field.kind {

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use kalda_model::CollectTree as _;
 use serde_json::Value;
 
 use super::syntax::{
@@ -81,7 +82,8 @@ impl Reader<'_> {
         let mut oneofs =
             each(&it["oneof_decl"], |it| (text(&it["name"]), self.options(it, "OneofOptions")));
         // The compiler appends a oneof for each optional field of proto3.
-        oneofs.truncate(fields.iter().filter_map(|it| it.oneof).collect::<BTreeSet<_>>().len());
+        oneofs
+            .truncate(fields.iter().filter_map(|it| it.oneof).collect_tree::<BTreeSet<_>>().len());
         Message {
             name: text(&it["name"]),
             fields,

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_model::CollectTree as _;
+
 use super::syntax::{
     Constant, Enum, Field, File, Message, Method, NUMBER_MAX, Options, PSEUDO_OPTIONS, Reserved,
     Service,
@@ -49,7 +51,7 @@ impl<'a> Scope<'a> {
     fn of(parent: &'a Message) -> Self {
         let fields = parent.fields.iter().chain(parent.extends.iter().flat_map(|it| &it.1));
         let names: BTreeSet<_> =
-            fields.filter(|it| it.is_group).map(|it| it.kind.as_str()).collect();
+            fields.filter(|it| it.is_group).map(|it| it.kind.as_str()).collect_tree();
         let mut groups = BTreeMap::new();
         groups.extend(
             parent

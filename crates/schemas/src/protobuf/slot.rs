@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use kalda_model::CollectTree as _;
+
 use super::Protobuf;
 use super::special::Special;
 use super::syntax::Label;
@@ -11,7 +13,7 @@ use crate::{Slot, Style, Takes};
 impl Protobuf {
     pub(crate) fn fields(&self, position: &[usize]) -> BTreeSet<&str> {
         let message = self.message_at(position).map(|it| &self.types.messages[it]);
-        message.into_iter().flat_map(|it| &it.fields).map(|it| &*it.name).collect()
+        message.into_iter().flat_map(|it| &it.fields).map(|it| &*it.name).collect_tree()
     }
 
     pub(crate) fn slot(&self, position: &[usize], field: Option<&str>) -> Option<Slot> {

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use kalda_env::{LogLimit, Rng};
 use kalda_metadata::Image;
-use kalda_model::{BrokerEpoch, CLUSTER_METADATA_TOPIC, DirectoryId, Offset, Uuid};
+use kalda_model::{
+    BrokerEpoch, CLUSTER_METADATA_TOPIC, CollectTree as _, DirectoryId, Offset, Uuid,
+};
 use kalda_partitions::Room;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::broker_heartbeat::{
@@ -251,7 +253,7 @@ async fn until_metadata_is_current(cluster: &Cluster) -> Result<(), StartError> 
         let quorum = &cluster.node.config.quorum;
         // Many configurations name the same controllers in both settings.
         let named = quorum.voters.values().chain(&quorum.bootstrap).map(ToString::to_string);
-        let named = named.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ");
+        let named = named.collect_tree::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ");
         tracing::info!("waiting for a majority of the controllers to elect a leader: {named}");
     }
 }
@@ -379,7 +381,8 @@ fn unopened(node: &Node) -> Vec<DirectoryId> {
     let image = node.image();
     let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
     let ours = partitions.filter(|partition| partition.replicas.contains(&node.id));
-    let assigned: BTreeSet<_> = ours.map(|partition| partition.directory_of(node.id)).collect();
+    let assigned: BTreeSet<_> =
+        ours.map(|partition| partition.directory_of(node.id)).collect_tree();
     let is_unopened = |id: &DirectoryId| {
         *id > DirectoryId::LOST_DIRECTORY
             && !directories.iter().any(|directory| directory.id == *id)

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use kalda_model::CollectTree as _;
 use kalda_security::SecurityProtocol;
 
 /// One address that the broker listens on.
@@ -98,7 +99,7 @@ pub(crate) fn parse_protocol_map(map: &str) -> BTreeMap<String, String> {
         .map(|(name, protocol)| {
             (name.trim().to_ascii_uppercase(), protocol.trim().to_ascii_uppercase())
         })
-        .collect()
+        .collect_tree()
 }
 
 #[cfg(test)]

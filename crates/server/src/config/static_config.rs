@@ -8,7 +8,7 @@ use kalda_client::Properties;
 use kalda_client::config::providers;
 use kalda_controller::INITIAL_USER;
 use kalda_metadata::config::{broker_key, effect, listener_key, topic_rule_key};
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 use kalda_security::sasl::ALLOWED_URLS;
 use kalda_security::sasl::scram::HashedUser;
 use kalda_security::{JvmProperties, SecurityProtocol};
@@ -103,9 +103,9 @@ impl BrokerConfig {
         overrides: &[(String, String)],
     ) -> Result<(Self, Vec<Warning>), ConfigError> {
         let file = Properties::from_bytes(file.unwrap_or_default());
-        let environment: BTreeMap<String, String> = environment.into_iter().collect();
+        let environment: BTreeMap<String, String> = environment.into_iter().collect_tree();
         let mut values: BTreeMap<String, String> =
-            file.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+            file.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect_tree();
         let from_environment = EnvironmentSettings::read(&environment).map_err(ConfigError)?;
         values.extend(from_environment.values);
         let jvm = JvmProperties::of(|name| environment.get(name).cloned());
@@ -129,7 +129,7 @@ impl BrokerConfig {
         let listener_values = values.iter().filter_map(|(name, value)| {
             Some((name.strip_prefix("listener.name.")?.to_owned(), value.clone()))
         });
-        let listener_values = listener_values.collect();
+        let listener_values = listener_values.collect_tree();
         let given = values.clone();
         check(&mut values, &from_environment.variables, &mut warnings)?;
         let cluster_id = ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];

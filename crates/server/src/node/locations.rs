@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use kalda_metadata::config::listener_store_key;
 use kalda_metadata::{ConfigMap, ConfigResource, ResourceType};
+use kalda_model::CollectTree as _;
 use kalda_moves::locations::{ALLOWED_FILE, ALLOWED_LOCATIONS, Allowed, OF_BACKUP, OF_MIRROR, Use};
 
 use super::Node;
@@ -65,8 +66,9 @@ pub(crate) fn check_change<'a>(
     let set = changes
         .clone()
         .filter_map(|(setting, value)| Some((setting.to_owned(), value?.to_owned())));
-    let mut uses =
-        key_stores(&set.filter(|(setting, _)| listener_store_key(setting).is_some()).collect());
+    let mut uses = key_stores(
+        &set.filter(|(setting, _)| listener_store_key(setting).is_some()).collect_tree(),
+    );
     if touches(&OF_BACKUP) {
         uses.extend(dynamic.of_backup(node));
     }

@@ -8,6 +8,7 @@ mod modules;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
+use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::incremental_alter_configs::AlterableConfig;
 use parking_lot::Mutex;
@@ -62,7 +63,7 @@ pub(crate) fn shown() -> Vec<(String, &'static str)> {
     };
     let root = levels[ROOT];
     let crates = CRATES.map(|name| (name.to_owned(), root));
-    let all: LogLevels = crates.into_iter().chain(levels).collect();
+    let all: LogLevels = crates.into_iter().chain(levels).collect_tree();
     all.into_iter().map(|(logger, level)| (logger, name_of(level))).collect()
 }
 

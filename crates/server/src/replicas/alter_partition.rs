@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_env::LogLimit;
-use kalda_model::{BrokerId, LeaderEpoch, PartitionEpoch, TopicId};
+use kalda_model::{BrokerId, CollectTree as _, LeaderEpoch, PartitionEpoch, TopicId};
 use kalda_partitions::hosted::{HostedPartition, Registered};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_partition::{
@@ -101,7 +101,7 @@ async fn propose(replicas: &Arc<Replicas>, failed: &LogLimit) -> Outcome {
         Some(((partition.topic_id, partition.index), (partition, proposal, before)))
     };
     let proposed: BTreeMap<(TopicId, i32), Proposed> =
-        ready.into_iter().filter_map(with_proposal).collect();
+        ready.into_iter().filter_map(with_proposal).collect_tree();
     if proposed.is_empty() {
         return Outcome::Idle;
     }
@@ -218,7 +218,7 @@ fn by_partition(
             .iter()
             .map(|partition| ((topic.topic_id, partition.partition_index), partition))
     });
-    partitions.collect()
+    partitions.collect_tree()
 }
 
 fn read(response: &ResponsePartitionData) -> AlterResponse {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_model::{DirectoryId, TopicId};
+use kalda_model::{CollectTree as _, DirectoryId, TopicId};
 use kalda_protocol::messages::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequest, RequestDirectoryData, RequestPartitionData, RequestTopicData,
 };
@@ -39,7 +39,7 @@ impl DirectoryAssignments {
 
     fn next(&self) -> BTreeMap<(TopicId, i32), DirectoryId> {
         let waiting = self.waiting.lock();
-        waiting.iter().take(REPLICAS_PER_REQUEST_MAX).map(|(key, id)| (*key, *id)).collect()
+        waiting.iter().take(REPLICAS_PER_REQUEST_MAX).map(|(key, id)| (*key, *id)).collect_tree()
     }
 
     /// Removes assignments that the controller has accepted, unless they have changed since.

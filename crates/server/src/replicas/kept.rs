@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use kalda_extensions::state::deleted::{self, KeptLog};
 use kalda_metadata::Image;
-use kalda_model::{BrokerId, TopicId, TopicPartition, Uuid};
+use kalda_model::{BrokerId, TopicId, TopicPartition, Tree as _, Uuid};
 use kalda_partitions::DataDirectory;
 use kalda_partitions::hosted::Closed;
 use kalda_storage::StorageError;
@@ -117,7 +117,7 @@ impl KeptLogs {
     /// Leaves out the kept directories.
     pub(crate) fn without_own(&self, mut paths: Vec<PathBuf>) -> Vec<PathBuf> {
         let all = self.logs.lock();
-        let own = BTreeSet::from_iter(all.values().map(|kept| &kept.path));
+        let own = BTreeSet::of(all.values().map(|kept| &kept.path));
         paths.retain(|path| !own.contains(path));
         paths
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use kalda_metadata::{Image, TopicImage};
-use kalda_model::{TopicId, Uuid};
+use kalda_model::{CollectTree as _, TopicId, Uuid};
 
 use crate::node::Node;
 
@@ -31,7 +31,7 @@ impl Unloaded {
                 name = topic.name
             );
         }
-        self.0.get_or_init(|| chosen.iter().map(|topic| topic.id).collect());
+        self.0.get_or_init(|| chosen.iter().map(|topic| topic.id).collect_tree());
     }
 
     fn has(&self, topic: TopicId) -> bool {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use kalda_metadata::{Image, shrink};
+use kalda_model::CollectTree as _;
 use kalda_moves::query::{Creations, Credential, Facts, Leadership, Query};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
@@ -40,7 +41,7 @@ pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, 
                 now_ms: broker.node.clock.wall_ms().0,
                 hidden_topics: hidden.len(),
                 hidden_user_topics: Some(hidden.iter().filter(|it| is_of_user(&it.name)).count()),
-                erasures: erasures.collect(),
+                erasures: erasures.collect_tree(),
                 is_open_by_default: broker.cluster.access_control.is_open_by_default(),
                 schedule: broker.backups.state_of_settings(&broker.node),
                 next_producer_id: image.next_producer_id,

@@ -8,6 +8,7 @@ use kalda_metadata::config::{
     only_at_start, topic_rule_key,
 };
 use kalda_metadata::{ConfigMap, ConfigResource, ResourceType};
+use kalda_model::CollectTree as _;
 
 use crate::cluster::Cluster;
 use crate::cluster::security::{ListenerKind, reload};
@@ -68,8 +69,9 @@ fn check_relations(node: &Node, broker: &str, dynamic: [&ConfigMap; 2]) -> Resul
     if !broker.is_empty() {
         inherited.extend(stored(node, ""));
     }
-    let [before, after] = dynamic
-        .map(|own| relations::faults(&inherited.clone().into_iter().chain(own.clone()).collect()));
+    let [before, after] = dynamic.map(|own| {
+        relations::faults(&inherited.clone().into_iter().chain(own.clone()).collect_tree())
+    });
     after.into_iter().find(|fault| !before.contains(fault)).map_or(Ok(()), Err)
 }
 

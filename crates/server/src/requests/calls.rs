@@ -4,6 +4,7 @@ use kalda_extensions::builds::{Build, Builds};
 use kalda_extensions::calls::Call;
 use kalda_extensions::calls::losses::{Query, Reply};
 use kalda_extensions::calls::node::{FewInodes, NodeQuery, SlowDisk};
+use kalda_model::CollectTree as _;
 use kalda_partitions::Claim;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
@@ -97,7 +98,7 @@ fn builds(node: &Node) -> Builds {
     let controllers = image.controllers.values().map(|it| (it.id, &it.features));
     let all = controllers.chain(image.brokers.values().map(|it| (it.id, &it.features)));
     all.map(|(id, features)| (id.0, features.iter().find_map(|it| Build::of_feature(&it.name))))
-        .collect()
+        .collect_tree()
 }
 
 fn few_inodes(node: &Node) -> String {

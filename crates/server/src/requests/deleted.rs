@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kalda_extensions::state::deleted::{Report, Selection, parse};
 use kalda_metadata::Image;
-use kalda_model::{TopicId, Uuid};
+use kalda_model::{CollectTree as _, TopicId, Uuid};
 
 use super::dispatch::RequestContext;
 
@@ -22,7 +22,7 @@ pub(super) async fn serve(cx: &RequestContext, selection: &str) -> String {
     let replicas = Arc::clone(&cx.broker.replicas);
     let look = move || {
         let (mut report, ids) = select(&replicas.node.image(), &selection);
-        report.logs = ids.into_iter().flat_map(|ids| replicas.kept.logs_of(ids)).collect();
+        report.logs = ids.into_iter().flat_map(|ids| replicas.kept.logs_of(ids)).collect_tree();
         report
     };
     let mut report = node.on_disk("kalda-deleted", look).await;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_extensions::calls::events::Query;
+use kalda_model::Tree as _;
 use kalda_partitions::hosted::{FetchSignals, HostedPartition, Isolation, ParkedFetch};
 use kalda_security::{CLUSTER_NAME, ResourceKind};
 use tokio::time::sleep;
@@ -24,9 +25,8 @@ pub(super) async fn serve(cx: &RequestContext, query: Query) -> String {
     }
     let (image, mut events) = (node.image(), node.events());
     let ids = query.topics.iter().filter_map(|name| Some(image.topics.by_name(name)?.id));
-    let hosted = BTreeSet::from_iter(ids)
-        .into_iter()
-        .flat_map(|id| cx.broker.replicas.partitions.of_topic(id));
+    let hosted =
+        BTreeSet::of(ids).into_iter().flat_map(|id| cx.broker.replicas.partitions.of_topic(id));
     let led = Vec::from_iter(hosted.filter(|hosted| high_watermark(hosted).is_some()));
     drop(image);
     let count =

@@ -10,6 +10,7 @@ use std::time::Duration;
 use kalda_client::Admin;
 use kalda_extensions::jobs::{self, State};
 use kalda_inspect::wait::Wait;
+use kalda_model::Tree as _;
 use kalda_moves::Error;
 use kalda_moves::erase::ErasureReport;
 use tokio::time::sleep;
@@ -49,7 +50,7 @@ async fn follow(broker: &Arc<Broker>) {
         let (seen, mut orders) = {
             let image = broker.node.image();
             let orders = open_orders(&image).map(|(topic, order)| ((topic, order.id), order));
-            (image.end_offset, BTreeMap::from_iter(orders))
+            (image.end_offset, BTreeMap::of(orders))
         };
         let is_idle = orders.is_empty();
         if is_idle || !is_first_with(broker, jobs::QUERY).await {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use kalda_extensions::tables::{MODE, Mode, Name, TABLE};
 use kalda_iceberg::{Error, Owner, Retention, Warehouse};
 use kalda_metadata::{ConfigResource, Image};
+use kalda_model::{CollectTree as _, Tree as _};
 use tokio::time::sleep;
 
 use super::duty;
@@ -45,7 +46,7 @@ fn written_tables(node: &Node) -> Option<BTreeSet<Name>> {
     let names = written.filter_map(|(topic, _)| {
         Name::of(&topic.name, image.configs.value(&ConfigResource::topic(&topic.name), TABLE))
     });
-    is_in_charge.then(|| names.collect())
+    is_in_charge.then(|| names.collect_tree())
 }
 
 /// Returns the time until the next look.
@@ -53,7 +54,7 @@ async fn look(broker: &Arc<Broker>, written: &BTreeSet<Name>) -> Result<i64, Err
     let Some(warehouse) = broker.tables.warehouse(&broker.node, false)? else {
         return Ok(PAUSE_MS_MAX);
     };
-    let listed = BTreeSet::from_iter(warehouse.list(None).await?.into_iter().map(|one| one.name));
+    let listed = BTreeSet::of(warehouse.list(None).await?.into_iter().map(|one| one.name));
     let (own, names) = (Arc::clone(broker), &listed - written);
     if names.is_empty() {
         return Ok(PAUSE_MS_MAX);

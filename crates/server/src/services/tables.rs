@@ -16,6 +16,7 @@ use kalda_iceberg::{BadRows, Erasure, Error, Warehouse, Wish, Writer, join_all};
 use kalda_inspect::schemas::Schemas;
 use kalda_metadata::ConfigResource;
 use kalda_metadata::config::topic_key;
+use kalda_model::{CollectTree as _, Tree as _};
 use kalda_moves::hold::{Hold, Needs};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
@@ -91,7 +92,7 @@ async fn send_notes(broker: &Broker, mut asked: mpsc::Receiver<Note>) {
 fn has_work(broker: &Broker, mut ended: impl FnMut(Wish)) -> bool {
     let (node, image) = (&broker.node, broker.node.image());
     let own = wishes(node, &image).into_iter().filter(|it| it.1 == Some(node.id));
-    let own = BTreeMap::from_iter(own.map(|(wish, _)| (wish.topic.clone(), wish)));
+    let own = BTreeMap::of(own.map(|(wish, _)| (wish.topic.clone(), wish)));
     let (mut written, now_ms) = (broker.tables.written.lock(), node.clock.monotonic_ms().0);
     written.retain(|topic, it| {
         let stays = own.get(topic) == Some(&it.wish);
@@ -191,7 +192,7 @@ fn needs(broker: &Broker, writer: &Writer, wish: &Wish) -> Option<Needs> {
     let policy =
         broker.node.config_sources(&image).topic(topic_key("cleanup.policy")?, own).value?;
     let next = writer.next_offsets(wish).filter(|_| policy.contains("compact"))?;
-    Some(next.iter().map(|(index, offset)| ((source, *index), *offset)).collect())
+    Some(next.iter().map(|(index, offset)| ((source, *index), *offset)).collect_tree())
 }
 
 fn first_due(broker: &Broker) -> Vec<Wish> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_metadata::ConfigMap;
+use kalda_model::Tree as _;
 use kalda_net::task::spawn_local;
 use tokio::task::JoinHandle;
 
@@ -22,7 +23,7 @@ const OPEN_AGAIN: Duration = Duration::from_secs(10);
 pub(super) async fn run(broker: Arc<Broker>, sockets: Vec<Socket>, shards: Vec<ShardHandle>) {
     let limits = ConnectionLimits::new(broker.replicas.open_files.shares);
     let node = Arc::clone(&broker.node);
-    let (bound, open) = (BTreeMap::from_iter(sockets), BTreeMap::new());
+    let (bound, open) = (BTreeMap::of(sockets), BTreeMap::new());
     let mut acceptors = Acceptors { broker, limits, shards, bound, open };
     let mut published = node.subscribe();
     loop {

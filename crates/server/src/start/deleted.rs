@@ -8,7 +8,9 @@ use std::time::Duration;
 use kalda_env::Disk;
 use kalda_metadata::shrink::STAGING_PREFIX;
 use kalda_metadata::{Changes, Image, TopicChange, TopicImage};
-use kalda_model::{DirectoryId, LeaderEpoch, Offset, TopicId, TopicPartition, Uuid};
+use kalda_model::{
+    CollectTree as _, DirectoryId, LeaderEpoch, Offset, TopicId, TopicPartition, Tree as _, Uuid,
+};
 use kalda_partitions::hosted::{Closed, HostedPartition};
 use kalda_partitions::{Claim, DiskPlan, TopicSettings};
 use kalda_protocol::ErrorCode;
@@ -65,7 +67,11 @@ pub(super) async fn keep_all(broker: &Arc<Broker>, image: &Image, changes: &Chan
             broker.node.on_disk("kalda-publish", work).await
         }
     });
-    kept.await.iter().flatten().map(|partition| (partition.topic_id, partition.index)).collect()
+    kept.await
+        .iter()
+        .flatten()
+        .map(|partition| (partition.topic_id, partition.index))
+        .collect_tree()
 }
 
 /// Ends the service of the logs, and waits until they can be closed.
@@ -111,9 +117,9 @@ pub(super) fn on_start(
     image: &Image,
     one: &OpenedDirectory,
 ) -> Result<(), StorageError> {
-    let purged = BTreeMap::from_iter(image.purged_topics().map(|(id, purged)| (id, purged.name)));
+    let purged = BTreeMap::of(image.purged_topics().map(|(id, purged)| (id, purged.name)));
     let names = image.deletions().map(|(_, head)| head.name).chain(purged.values().cloned());
-    let names = BTreeSet::from_iter(names);
+    let names = BTreeSet::of(names);
     if names.is_empty() {
         return Ok(());
     }

@@ -7,6 +7,7 @@ use kalda_client::Admin;
 use kalda_client::admin::DisklessReplica;
 use kalda_extensions::conflicts::Feature;
 use kalda_inspect::health::{ClusterState, fetch_state};
+use kalda_model::CollectTree as _;
 use serde_json::json;
 
 use super::args::{flag, formats, option};
@@ -39,7 +40,7 @@ fn run_list(request: &Request) -> Outcome {
         let mut diskless = kalda_moves::kinds::all(&admin).await?;
         diskless.retain(|_, kind| kind.has(Feature::Diskless) && !kind.has(Feature::View));
         let replicas = replicas(&admin, &fetch_state(&admin).await?).await?;
-        list(&diskless.into_keys().collect(), &replicas, format)
+        list(&diskless.into_keys().collect_tree(), &replicas, format)
     })
 }
 
@@ -50,7 +51,7 @@ fn convert(request: &Request) -> Outcome {
         let notes = |note: String| complain!("{note}");
         let topics: BTreeSet<_> = match parsed.has("all") {
             true => kalda_moves::topics_to_convert(&admin, &notes).await?,
-            false => parsed.values("topic").map(str::to_owned).collect(),
+            false => parsed.values("topic").map(str::to_owned).collect_tree(),
         };
         kalda_moves::convert(&admin, &topics, &notes).await?;
         let text = format!("Converted {}.", counted(topics.len() as u64, "topic"));

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_inspect::schemas::copy::OtherRegistry;
+use kalda_model::CollectTree as _;
 use kalda_moves::duration_ms;
 use kalda_moves::mirror::{self, Clusters, MirrorPlan, Scope, StartOptions, Status, SwitchOptions};
 use serde_json::json;
@@ -135,7 +136,7 @@ async fn start(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
         registry: parsed.value("source-registry")?.map(|it| it.trim().to_owned()),
         topics: pattern("topic"),
         exclude: pattern("exclude"),
-        skipped: skipped.map(str::to_owned).collect(),
+        skipped: skipped.map(str::to_owned).collect_tree(),
         ..MirrorPlan::default()
     };
     if let Some(it) = plan.skipped.iter().find(|it| !["groups", "acls", "quotas"].contains(&&***it))

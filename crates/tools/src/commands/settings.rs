@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use clap::Arg;
 use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ConfigSource};
+use kalda_model::Tree as _;
 use serde_json::Value;
 
 use super::Request;
@@ -113,6 +114,6 @@ pub(super) fn describe(request: &Request, resource: &ConfigResource) -> Outcome 
         let value = if it.is_sensitive { Some("(hidden)") } else { it.value.as_deref() };
         Some((&it.name, cells![it.name, value, source]))
     });
-    let rows = Vec::from_iter(BTreeMap::from_iter(rows).into_values());
+    let rows = Vec::from_iter(BTreeMap::of(rows).into_values());
     print_table(Format::of(&request.parsed)?, &["SETTING", "VALUE", "SOURCE"], &rows)
 }

@@ -9,6 +9,7 @@ use kalda_env::{Clock, SystemClock};
 use kalda_inspect::usage::Survey;
 use kalda_metadata::VIEW_SOURCE;
 use kalda_metadata::config::topic_key;
+use kalda_model::{CollectTree as _, Tree as _};
 use kalda_moves::kinds::is_internal;
 
 use crate::failure::Outcome;
@@ -97,7 +98,7 @@ async fn lowered(
         ResourceType::Broker => ("log.", ConfigSource::DynamicBroker),
         _ => return Ok(BTreeMap::new()),
     };
-    let changed = BTreeMap::from_iter(changes.iter().filter_map(|change| {
+    let changed = BTreeMap::of(changes.iter().filter_map(|change| {
         Some((
             change.name.strip_prefix(prefix).filter(|key| KEYS.contains(key))?,
             change.value.as_deref(),
@@ -153,7 +154,7 @@ async fn has_older(
 ) -> Outcome<bool> {
     let Some(age_ms) = age_ms else { return Ok(false) };
     let limit_ms = SystemClock::new().wall_ms().0.saturating_sub(age_ms);
-    let asked = partitions.into_iter().map(|at| (at, OffsetSpec::Timestamp(0))).collect();
+    let asked = partitions.into_iter().map(|at| (at, OffsetSpec::Timestamp(0))).collect_tree();
     for first in admin.list_offsets(&asked).await?.into_values() {
         let first = first?;
         if first.offset.is_some() && first.timestamp <= limit_ms {

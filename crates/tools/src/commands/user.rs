@@ -3,6 +3,7 @@
 use kalda_client::admin::{Operation, QuotaMatch, QuotaPart, Quotas, ResourceKind};
 use kalda_client::{Admin, ErrorCode};
 use kalda_inspect::users::{check_new, check_removal, set_password};
+use kalda_model::CollectTree as _;
 use kalda_security::Principal;
 use serde_json::json;
 
@@ -114,7 +115,7 @@ async fn quotas_of(admin: &Admin, name: &str) -> Outcome<Option<Quotas>> {
     let user = (QuotaPart::User, QuotaMatch::Name(name.to_owned()));
     match admin.describe_client_quotas(&[user]).await {
         Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => Ok(None),
-        found => Ok(Some(found?.into_iter().flat_map(|(_, quotas)| quotas).collect())),
+        found => Ok(Some(found?.into_iter().flat_map(|(_, quotas)| quotas).collect_tree())),
     }
 }
 

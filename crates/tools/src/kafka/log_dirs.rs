@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::Admin;
 use kalda_client::admin::{LogDir, TieredReplica};
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 use serde_json::{Value, json};
 
 use crate::call::Call;
@@ -92,7 +92,7 @@ async fn describe(admin: &Admin, wanted: &[i32], topics: &[String], format: Form
     let ids: Vec<BrokerId> = brokers.iter().copied().map(BrokerId).collect();
     let dirs = admin.describe_log_dirs(&ids).await?;
     let tiered = admin.describe_tiered_replicas(&ids).await?;
-    let tiered = tiered.iter().map(|it| ((it.broker, &it.partition), it)).collect();
+    let tiered = tiered.iter().map(|it| ((it.broker, &it.partition), it)).collect_tree();
     let described = to_json(&dirs, &tiered, topics);
     if let Format::Data(encoding) = format {
         return encoding.print(&described);

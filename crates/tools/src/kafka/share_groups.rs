@@ -8,7 +8,7 @@ use std::io::Write;
 
 use kalda_client::admin::{GroupListing, ShareGroupDescription, ShareOffset, TopicRef};
 use kalda_client::{Admin, Error, OffsetSpec};
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 
 use crate::call::Call;
@@ -328,7 +328,7 @@ async fn new_offsets(
     partitions: Vec<TopicPartition>,
 ) -> Outcome<BTreeMap<TopicPartition, i64>> {
     if let Some(offset) = parsed.number("to-offset")? {
-        return Ok(partitions.into_iter().map(|partition| (partition, offset)).collect());
+        return Ok(partitions.into_iter().map(|partition| (partition, offset)).collect_tree());
     }
     let spec = if parsed.has("to-earliest") {
         OffsetSpec::Earliest
@@ -340,7 +340,7 @@ async fn new_offsets(
         return Err(GRAMMAR.usage("Option [reset-offsets] takes one of these options: [to-datetime], [to-earliest], [to-latest], [to-offset]"));
     };
     let list = async |spec: OffsetSpec| -> Outcome<BTreeMap<TopicPartition, Option<i64>>> {
-        let wanted = partitions.iter().map(|partition| (partition.clone(), spec)).collect();
+        let wanted = partitions.iter().map(|partition| (partition.clone(), spec)).collect_tree();
         let mut offsets = BTreeMap::new();
         for (partition, listed) in admin.list_offsets(&wanted).await? {
             offsets.insert(partition, listed?.offset.map(|offset| offset.0));
@@ -358,5 +358,5 @@ async fn new_offsets(
         let end = ends.get(&partition).copied().flatten();
         (partition, offset.or(end).unwrap_or_default())
     };
-    Ok(found.into_iter().map(offset).collect())
+    Ok(found.into_iter().map(offset).collect_tree())
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -193,7 +193,7 @@ impl GroupConsumer {
             let committed = CommittedOffset { leader_epoch, ..CommittedOffset::at(offset) };
             Some((partition.clone(), committed))
         };
-        self.assigned.iter().filter_map(position).collect()
+        self.assigned.iter().filter_map(position).collect_tree()
     }
 
     pub(super) fn commit_interval(&self) -> Duration {

@@ -10,7 +10,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::time::Duration;
 
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -136,7 +136,7 @@ impl GroupConsumer {
         self.unfinished = Some((number, event.clone()));
         let outcome = match event {
             GroupEvent::Assigned(partitions) => {
-                self.on_assigned(&partitions.into_iter().collect()).await?;
+                self.on_assigned(&partitions.into_iter().collect_tree()).await?;
                 Ok(())
             }
             GroupEvent::Revoke(revocation) => {
@@ -267,7 +267,7 @@ impl GroupConsumer {
             tracing::warn!("committing positions before a rebalance failed: {error}");
         }
         self.commits.running.abort_all();
-        let gone: BTreeSet<TopicPartition> = partitions.into_iter().collect();
+        let gone: BTreeSet<TopicPartition> = partitions.into_iter().collect_tree();
         gone.iter().for_each(|partition| self.commits.forget(partition));
         self.consumer.remove(&gone);
         self.assigned.retain(|partition| !gone.contains(partition));

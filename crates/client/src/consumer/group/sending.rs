@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 
 use crate::cluster::{AutoCreate, Cluster};
@@ -23,7 +23,7 @@ pub(super) struct Commit {
 impl Commit {
     pub(super) fn new(offsets: CommittedOffsets, consumer: &Consumer) -> Self {
         let known = |at: &TopicPartition| Some((at.clone(), *consumer.assigned.get(at)?));
-        Self { assigned: offsets.keys().filter_map(known).collect(), offsets }
+        Self { assigned: offsets.keys().filter_map(known).collect_tree(), offsets }
     }
 
     /// Makes one attempt.

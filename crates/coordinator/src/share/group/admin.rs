@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use kalda_model::TopicId;
+use kalda_model::{CollectTree as _, TopicId};
 use kalda_protocol::ErrorCode;
 
 use super::draft::Draft;
@@ -126,7 +126,7 @@ impl GroupRequest for ShareGroupTopics {
                     .by_id(*id)
                     .map_or(&*topic.name, |known| &known.name)
                     .to_owned(),
-                partitions: topic.initialized.union(&topic.initializing).copied().collect(),
+                partitions: topic.initialized.union(&topic.initializing).copied().collect_tree(),
             });
             ShareTopics { has_members: !group.state.members.is_empty(), topics: topics.collect() }
         });

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_metadata::Image;
+use kalda_model::CollectTree as _;
 
 use super::state::ShareState;
 use crate::members::Partitions;
@@ -14,7 +15,7 @@ pub(super) const SIMPLE: &str = "simple";
 /// Computes the target of each member.
 pub(super) fn plan(state: &ShareState, image: &Image) -> BTreeMap<String, Partitions> {
     let mut plan: BTreeMap<String, Partitions> =
-        state.members.keys().map(|id| (id.clone(), Partitions::new())).collect();
+        state.members.keys().map(|id| (id.clone(), Partitions::new())).collect_tree();
     let topics = state.subscribed(image);
     // Members with the same subscription share all their topics, so that the sum is balanced.
     let mut subscribers: BTreeMap<Vec<&str>, Partitions> = BTreeMap::new();
@@ -65,7 +66,7 @@ fn spread<T>(items: &[T], places: usize, current: impl Fn(&T) -> Option<usize>) 
         }
     }
     let mut by_size: BTreeSet<(usize, usize)> =
-        sizes.into_iter().enumerate().map(|(place, size)| (size, place)).collect();
+        sizes.into_iter().enumerate().map(|(place, size)| (size, place)).collect_tree();
     at.into_iter()
         .map(|at| {
             at.unwrap_or_else(|| {

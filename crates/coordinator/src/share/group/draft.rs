@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kalda_metadata::Image;
-use kalda_model::TopicId;
+use kalda_model::{CollectTree as _, TopicId};
 
 use super::assignor;
 use super::state::{Current, Share, ShareChange, Topics};
@@ -46,7 +46,7 @@ impl Draft<'_> {
         let Some(member) = self.state.members.get(id) else { return };
         let (current, names) = (&member.current, &member.metadata.subscribed_topic_names);
         let topics = names.iter().filter_map(|name| image.topics.by_name(name));
-        let topics: BTreeSet<TopicId> = topics.map(|topic| topic.id).collect();
+        let topics: BTreeSet<TopicId> = topics.map(|topic| topic.id).collect_tree();
         let mut assigned: Partitions = self.state.targets.get(id).cloned().unwrap_or_default();
         assigned.retain(|(topic, _)| topics.contains(topic));
         let epoch = self.state.target_epoch;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_metadata::{Image, TopicImage};
-use kalda_model::TopicId;
+use kalda_model::{CollectTree as _, TopicId};
 use kalda_protocol::stored::group::ShareGroupMemberMetadataValue;
 
 use super::records::share_record;
@@ -103,7 +103,7 @@ impl ShareState {
     pub(crate) fn subscribed<'a>(&self, image: &'a Image) -> Vec<&'a TopicImage> {
         let members = self.members.values();
         let names: BTreeSet<&String> =
-            members.flat_map(|member| &member.metadata.subscribed_topic_names).collect();
+            members.flat_map(|member| &member.metadata.subscribed_topic_names).collect_tree();
         names.into_iter().filter_map(|name| image.topics.by_name(name)).map(AsRef::as_ref).collect()
     }
 

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use kalda_client::Admin;
+use kalda_model::Tree as _;
 use kalda_schemas::percent;
 use serde_json::Value;
 
@@ -70,15 +71,15 @@ impl Plan {
             plan.notes.push(text.clone());
             plan.other_levels.push(text);
         }
-        let known = BTreeSet::from_iter(source.versions.iter().map(|it| (&it.scope, it.version)));
-        let subjects = BTreeSet::from_iter(known.iter().map(|it| it.0));
+        let known = BTreeSet::of(source.versions.iter().map(|it| (&it.scope, it.version)));
+        let subjects = BTreeSet::of(known.iter().map(|it| it.0));
         let is_extra = |it: &&Step| {
             let is_shared = subjects.contains(&it.scope) && it.body["deleted"] != true;
             is_shared && !known.contains(&(&it.scope, it.version))
         };
         let extra = present.iter().filter(is_extra);
         plan.notes.extend(extra.map(|it| format!("Only this cluster has {it}")));
-        for scope in BTreeSet::from_iter(plan.steps.iter().map(|it| &it.scope)) {
+        for scope in BTreeSet::of(plan.steps.iter().map(|it| &it.scope)) {
             if target.is_read_only(scope).await? {
                 plan.conflicts.push(format!("{} is read-only here; change its mode", name(scope)));
             }

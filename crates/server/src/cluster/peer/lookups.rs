@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_metadata::Image;
-use kalda_model::{BrokerEpoch, BrokerId, Uuid};
+use kalda_model::{BrokerEpoch, BrokerId, CollectTree as _, Uuid};
 use kalda_net::Names;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -73,7 +73,7 @@ fn hosts<'a>(cluster: &'a Cluster, image: &'a Image) -> BTreeSet<(BrokerId, &'a 
     let controllers = controllers.flat_map(|it| it.endpoints.iter().map(|at| (it.id, &*at.host)));
     let brokers = image.brokers.values();
     let brokers = brokers.filter_map(|it| Some((it.id, &*cluster.inter_broker_endpoint(it)?.host)));
-    voters.chain(controllers).chain(brokers).filter(|(id, _)| *id != cluster.node.id).collect()
+    voters.chain(controllers).chain(brokers).filter(|(id, _)| *id != cluster.node.id).collect_tree()
 }
 
 impl Incarnation {

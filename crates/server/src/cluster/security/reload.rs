@@ -13,6 +13,7 @@ use std::time::{Duration, SystemTime};
 
 use kalda_metadata::ConfigMap;
 use kalda_metadata::config::listener_store_key;
+use kalda_model::CollectTree as _;
 use kalda_security::tls::{OwnCertificate, files};
 
 use super::listener::tls_config;
@@ -141,7 +142,7 @@ fn stores_in(own: &ConfigMap) -> Altered {
     let named = of_stores.filter_map(|(name, value)| {
         Some((name.strip_prefix("listener.name.")?.to_owned(), value.clone()))
     });
-    named.collect()
+    named.collect_tree()
 }
 
 /// The configuration with these dynamic settings.
@@ -165,7 +166,7 @@ fn stamps(cluster: &Cluster, config: &BrokerConfig) -> Stamps {
         let metadata = std::fs::metadata(path).ok()?;
         Some((metadata.modified().ok()?, metadata.len()))
     };
-    files.map(|path| (path.clone(), stamp(&path))).collect()
+    files.map(|path| (path.clone(), stamp(&path))).collect_tree()
 }
 
 /// Whether nodes with these settings accept each other's certificates.

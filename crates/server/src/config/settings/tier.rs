@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use kalda_bucket::Location;
 use kalda_metadata::config::InvalidConfig;
+use kalda_model::CollectTree as _;
 use kalda_replication::QuotaWindow;
 use kalda_tier::{CustomField, Layout, Packing, PluginLayout};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -169,7 +170,7 @@ impl Prefixed {
         let values = from.values.iter().filter_map(|(name, value)| {
             Some((name.strip_prefix(&prefix)?.to_owned(), value.clone()))
         });
-        Self { values: values.collect(), prefix }
+        Self { values: values.collect_tree(), prefix }
     }
 
     fn directory_url(&self) -> Result<String, InvalidConfig> {

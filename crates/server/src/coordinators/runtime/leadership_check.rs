@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_coordinator::GroupShard;
-use kalda_model::{BrokerId, LeaderEpoch};
+use kalda_model::{BrokerId, CollectTree as _, LeaderEpoch};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
@@ -55,7 +55,7 @@ impl Gathered for LeadershipCheck {
         gathered: &[Self],
     ) -> Result<Vec<ErrorCode>, ErrorCode> {
         let checks: BTreeSet<_> =
-            gathered.iter().map(|check| (check.index, check.epoch.0)).collect();
+            gathered.iter().map(|check| (check.index, check.epoch.0)).collect_tree();
         let partitions = checks.iter().map(|(partition, epoch)| OffsetForLeaderPartition {
             partition: *partition,
             current_leader_epoch: *epoch,

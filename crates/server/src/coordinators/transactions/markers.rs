@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_coordinator::TopicPartitions;
-use kalda_model::{BrokerId, ProducerEpoch, ProducerId, WallMs};
+use kalda_model::{BrokerId, CollectTree as _, ProducerEpoch, ProducerId, WallMs};
 use kalda_partitions::hosted::{MarkerToAppend, ProduceWaits};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::write_txn_markers::{
@@ -179,7 +179,7 @@ fn request(gathered: &[MarkersToWrite]) -> WriteTxnMarkersRequest {
 /// an error, so that its marker is sent again.
 fn results(gathered: &[MarkersToWrite], response: &WriteTxnMarkersResponse) -> Vec<Written> {
     let by_producer: BTreeMap<i64, &WritableTxnMarkerResult> =
-        response.markers.iter().map(|result| (result.producer_id, result)).collect();
+        response.markers.iter().map(|result| (result.producer_id, result)).collect_tree();
     let result_of = |MarkersToWrite { marker, partitions }: &MarkersToWrite| {
         let mut written = all(partitions, ErrorCode::UnknownServerError);
         let Some(result) = by_producer.get(&marker.producer_id.0) else { return written };

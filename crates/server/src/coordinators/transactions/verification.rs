@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kalda_coordinator::{AddPartitions, Caller, TopicPartitions};
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnResult,
@@ -97,7 +97,7 @@ fn results(gathered: &[Verification], response: &AddPartitionsToTxnResponse) -> 
         .results_by_transaction
         .iter()
         .map(|result| (result.transactional_id.as_str(), result))
-        .collect();
+        .collect_tree();
     let result_of = |Verification(add): &Verification| {
         let result = by_id.get(add.transactional_id.as_str());
         result.map_or_else(

@@ -1,5 +1,7 @@
 //! The names of modules before they were sorted into rooms. Scripts that set their log levels still work.
 
+use kalda_model::CollectTree as _;
+
 use super::LogLevels;
 
 const CRATE: &str = "kalda_server::";
@@ -59,7 +61,7 @@ pub(super) fn with_present_names(levels: &LogLevels) -> LogLevels {
         Some((format!("{CRATE}{path}{rest}"), *level))
     });
     // A level that was set for the present name counts more.
-    present.chain(levels.clone()).collect()
+    present.chain(levels.clone()).collect_tree()
 }
 
 #[cfg(test)]

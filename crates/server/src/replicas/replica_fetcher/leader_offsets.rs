@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::Offset;
+use kalda_model::{CollectTree as _, Offset};
 use kalda_partitions::HostedPartition;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::list_offsets::{
@@ -36,7 +36,7 @@ pub(super) async fn ask(
             .and_then(|leader_start| end.map(|leader_end| OutOfRange { leader_start, leader_end }));
         Some((key, found))
     });
-    both.collect()
+    both.collect_tree()
 }
 
 async fn list(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kalda_extensions::settings::Purpose;
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, TopicImage};
-use kalda_model::TopicId;
+use kalda_model::{CollectTree as _, TopicId};
 use kalda_tier::{Access, Aim, Description, Layout};
 use parking_lot::Mutex;
 
@@ -85,7 +85,7 @@ pub(super) fn default_retention(tier: &Tier, image: &Image) -> BTreeMap<String, 
     ["retention.bytes", "retention.ms"]
         .into_iter()
         .filter_map(|name| Some((name.to_owned(), value(name)?)))
-        .collect()
+        .collect_tree()
 }
 
 fn of(tier: &Tier, image: &Image, topic: &TopicImage) -> Description {

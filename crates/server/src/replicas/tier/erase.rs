@@ -12,7 +12,7 @@ use std::sync::Arc;
 use kalda_bucket::BucketError;
 use kalda_env::{DiskFile, OpenMode};
 use kalda_extensions::calls::erase::{ErasurePlace, Kind};
-use kalda_model::{MonotonicMs, Offset, Uuid, WallMs};
+use kalda_model::{MonotonicMs, Offset, Tree as _, Uuid, WallMs};
 use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::Erasure;
 use kalda_protocol::ErrorCode;
@@ -221,7 +221,7 @@ async fn unknown_objects(tier: &Tier, hosted: &HostedPartition) -> Result<usize,
         return Ok(0);
     };
     let known = |metadata: Arc<MetadataPartition>| {
-        BTreeSet::from_iter(metadata.catalog.lock().of(key).segments().map(|it| it.id))
+        BTreeSet::of(metadata.catalog.lock().of(key).segments().map(|it| it.id))
     };
     // Segments come and go during the listing, so the catalog is read before and after it.
     let before = known(tier.try_current_catalog(tier.catalog_index(key)).await?);

@@ -43,7 +43,7 @@ use std::time::Duration;
 use kalda_bucket::BucketError;
 use kalda_env::LogLimit;
 use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, TopicImage};
-use kalda_model::TopicId;
+use kalda_model::{CollectTree as _, TopicId};
 use kalda_partitions::HostedPartition;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::stored::remote_log::TopicIdPartition;
@@ -256,7 +256,7 @@ fn topics_in_store(image: &Image) -> BTreeMap<TopicId, &TopicImage> {
             .map(|(topic, _)| &**topic)
             .filter(move |it| is_on(image, it, setting))
     };
-    with(TIER_ENABLE).chain(with(DISKLESS_ENABLE)).map(|topic| (topic.id, topic)).collect()
+    with(TIER_ENABLE).chain(with(DISKLESS_ENABLE)).map(|topic| (topic.id, topic)).collect_tree()
 }
 
 pub(crate) fn tiered_topics(image: &Image) -> impl Iterator<Item = &TopicImage> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kalda_extensions::calls::store::StoredPartition;
-use kalda_model::{LeaderEpoch, Offset, WallMs};
+use kalda_model::{CollectTree as _, LeaderEpoch, Offset, WallMs};
 use kalda_records::{
     BatchBuilder, BatchHeader, BatchIter, BatchOptions, EndTxnMarker, NO_SEQUENCE, Producer,
 };
@@ -105,7 +105,7 @@ impl Beginning {
             }
         }
         let of_tier = self.tiered.iter().flat_map(|it| it.producers.iter());
-        let mut open: BTreeSet<_> = of_tier.map(|(id, _)| id).collect();
+        let mut open: BTreeSet<_> = of_tier.map(|(id, _)| id).collect_tree();
         for batch in BatchIter::new(&salvaged.batches).flatten().filter(|it| it.is_transactional())
         {
             match batch.is_control() {

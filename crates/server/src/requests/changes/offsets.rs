@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kalda_coordinator::FetchOffsets;
 use kalda_extensions::state::change::{Change, Command, ENTRIES_MAX, Kind, command};
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
 use kalda_protocol::messages::offset_fetch::OffsetFetchRequestGroup;
 
@@ -47,7 +48,7 @@ pub(crate) async fn committed(cx: &RequestContext, id: &str) -> Option<Offsets> 
         let all = topic.partitions.iter();
         all.map(|one| ((topic.name.clone(), one.partition_index), one.committed_offset))
     });
-    (found.error_code == 0).then(|| offsets.collect())
+    (found.error_code == 0).then(|| offsets.collect_tree())
 }
 
 /// Notes the offsets that a commit has changed. `old` are those before it.

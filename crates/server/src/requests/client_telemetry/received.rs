@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kalda_metrics::{Counter, Kind, Labels, Page, Point, Series};
+use kalda_model::CollectTree as _;
 use parking_lot::Mutex;
 
 /// The prefix of Kafka's names.
@@ -63,7 +64,8 @@ impl Received {
     pub(super) fn add(&mut self, room: &Arc<Room>, point: Point<'_>) {
         let attributes = point.attributes.iter().map(|(name, value)| (plain(name), value));
         let is_label = |name: &str| !name.is_empty() && !OWN_LABELS.contains(&name);
-        let attributes: BTreeMap<_, _> = attributes.filter(|(name, _)| is_label(name)).collect();
+        let attributes: BTreeMap<_, _> =
+            attributes.filter(|(name, _)| is_label(name)).collect_tree();
         let mut labels = self.client.clone();
         for (name, value) in attributes {
             labels.push(&name, &value.chars().take(LEN_MAX).collect::<String>());

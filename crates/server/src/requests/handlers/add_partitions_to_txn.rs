@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use kalda_coordinator::{AddPartitions, TopicPartitions};
 use kalda_metadata::Image;
-use kalda_model::{ProducerEpoch, ProducerId};
+use kalda_model::{CollectTree as _, ProducerEpoch, ProducerId};
 use kalda_protocol::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
@@ -87,7 +87,7 @@ async fn one(mut add: AddPartitions, cx: &RequestContext) -> Vec<AddPartitionsTo
         let added = added.map(|all| {
             all.into_iter()
                 .map(|(name, index, error)| ((name, index), error))
-                .collect::<BTreeMap<_, _>>()
+                .collect_tree::<BTreeMap<_, _>>()
         });
         with_error(&partitions, |name, index| match &added {
             Ok(errors) => {
@@ -140,7 +140,7 @@ fn missing(image: &Image, partitions: &TopicPartitions) -> TopicPartitions {
         let known = image.topics.by_name(topic);
         let exists = |index: &i32| known.is_some_and(|known| known.partitions.contains_key(index));
         let unknown: std::collections::BTreeSet<i32> =
-            indexes.iter().copied().filter(|index| !exists(index)).collect();
+            indexes.iter().copied().filter(|index| !exists(index)).collect_tree();
         if !unknown.is_empty() {
             missing.insert(topic.clone(), unknown);
         }

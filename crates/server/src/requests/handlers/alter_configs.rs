@@ -4,6 +4,7 @@
 use kalda_controller::Decision;
 use kalda_extensions::settings::TOPIC_RULE;
 use kalda_metadata::{Level, ResourceType};
+use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse,
@@ -49,7 +50,7 @@ impl Controlled for AlterConfigsRequest {
                 None if resource_type == ResourceType::Broker as i8 => {
                     let after = changes
                         .filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned())))
-                        .collect();
+                        .collect_tree();
                     let checked = broker_settings::check(cx, name, after).await;
                     checked.map_err(|text| (ErrorCode::InvalidRequest, text))
                 }

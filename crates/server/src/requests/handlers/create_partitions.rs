@@ -2,6 +2,7 @@
 
 use kalda_controller::Decision;
 use kalda_metadata::Image;
+use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopicResult,
@@ -30,7 +31,7 @@ impl ControllerRequest for CreatePartitionsRequest {
         });
         let mut decision = with.controller.create_partitions(&asked);
         let assigned = self.topics.iter().filter(|it| it.assignments.is_some());
-        let assigned = assigned.map(|it| it.name.as_str()).collect();
+        let assigned = assigned.map(|it| it.name.as_str()).collect_tree();
         with.controller.hold_assigned(&assigned, &mut decision.records, with.wall_ms);
         decision.response.throttle_time_ms = mutations.throttle_time_ms();
         let refused = refused.into_iter();

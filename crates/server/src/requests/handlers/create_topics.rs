@@ -7,6 +7,7 @@
 
 use kalda_controller::Decision;
 use kalda_metadata::Image;
+use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::{
     CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
@@ -45,7 +46,7 @@ impl ControllerRequest for CreateTopicsRequest {
         }
         let mut decision = with.controller.create_topics(&completed);
         let assigned = self.topics.iter().filter(|it| !it.assignments.is_empty());
-        let assigned = assigned.map(|it| it.name.as_str()).collect();
+        let assigned = assigned.map(|it| it.name.as_str()).collect_tree();
         with.controller.hold_assigned(&assigned, &mut decision.records, with.wall_ms);
         decision.response.throttle_time_ms = throttle_time_ms;
         decision.response.topics.extend(

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_metadata::Image;
+use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_client_quotas::{
     ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
@@ -85,8 +86,9 @@ fn matching(
     let mut found: BTreeMap<Entity<'_>, Vec<ValueData>> = BTreeMap::new();
     for quota in image.client_quotas() {
         let parts = quota.entity.iter();
-        let entity: Entity<'_> =
-            parts.map(|part| (part.entity_type.as_str(), part.entity_name.as_deref())).collect();
+        let entity: Entity<'_> = parts
+            .map(|part| (part.entity_type.as_str(), part.entity_name.as_deref()))
+            .collect_tree();
         let is_match = filter.iter().all(|(kind, wanted)| match (entity.get(kind), wanted) {
             (Some(name), NameFilter::Exact(wanted)) => name == wanted,
             (name, NameFilter::Any) => name.is_some(),

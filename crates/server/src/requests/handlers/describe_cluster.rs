@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
@@ -110,7 +110,7 @@ async fn controllers(cx: &RequestContext) -> DescribeClusterResponse {
     let image = cx.broker.node.image();
     let listener = &cx.broker.cluster.listeners[cx.peer.listener].listener.name;
     let voters = description.voters.iter().map(|voter| voter.key.id);
-    let ids: BTreeSet<_> = voters.chain(image.controllers.keys().copied()).collect();
+    let ids: BTreeSet<_> = voters.chain(image.controllers.keys().copied()).collect_tree();
     let brokers = ids.into_iter().filter_map(|id| {
         let registered = image.controllers.get(&id);
         let registered = registered.and_then(|known| known.endpoint(listener));

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 
 use kalda_env::LogLimit;
 use kalda_metadata::{Image, TopicImage};
-use kalda_model::{BrokerId, validate_topic_name};
+use kalda_model::{BrokerId, CollectTree as _, validate_topic_name};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use kalda_protocol::messages::metadata::{
@@ -89,7 +89,7 @@ async fn create_missing(
     let mut refused: BTreeMap<_, _> = refused
         .into_iter()
         .map(|name| (name.to_owned(), ErrorCode::TopicAuthorizationFailed))
-        .collect();
+        .collect_tree();
     let topics: Vec<_> = missing.into_iter().map(|name| creatable(cx, &image, name)).collect();
     if topics.is_empty() {
         return refused;

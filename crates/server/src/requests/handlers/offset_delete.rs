@@ -1,6 +1,7 @@
 //! OffsetDelete (key 47, v0, KIP-496): deletes committed offsets of topics that the group no longer
 //! subscribes to.
 
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
 
 use super::group_caller::caller;
@@ -21,7 +22,7 @@ impl Handle for OffsetDeleteRequest {
             let done = topic.partitions.iter().filter(|partition| partition.error_code == 0);
             done.map(|partition| (topic.name.clone(), partition.partition_index))
         });
-        offsets::note_deleted_offsets(cx, &group, old, deleted.collect()).await;
+        offsets::note_deleted_offsets(cx, &group, old, deleted.collect_tree()).await;
         asked.unwrap_or_else(|error| OffsetDeleteResponse {
             error_code: error.code(),
             ..OffsetDeleteResponse::default()

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use kalda_controller::Decision;
+use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
@@ -35,7 +36,7 @@ impl Handle for DescribeUserScramCredentialsRequest {
             *wanted.entry(&user.name).or_default() += 1;
         }
         if wanted.is_empty() {
-            wanted = known.keys().map(|user| (*user, 1)).collect();
+            wanted = known.keys().map(|user| (*user, 1)).collect_tree();
         }
         let results = wanted.into_iter().map(|(user, times)| match known.get(user) {
             _ if times > 1 => failed(

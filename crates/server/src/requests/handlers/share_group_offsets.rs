@@ -11,7 +11,7 @@ use kalda_coordinator::share::{
 };
 use kalda_extensions::state::queue::Progress;
 use kalda_metadata::Image;
-use kalda_model::{LeaderEpoch, Offset, TopicId};
+use kalda_model::{CollectTree as _, LeaderEpoch, Offset, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
@@ -91,7 +91,7 @@ async fn describe(
             let asked = topics.into_iter().map(|topic| ShareTopic {
                 id: image.topics.by_name(&topic.topic_name).map_or(TopicId::default(), |it| it.id),
                 name: topic.topic_name,
-                partitions: topic.partitions.into_iter().collect(),
+                partitions: topic.partitions.into_iter().collect_tree(),
             });
             asked.collect()
         }
@@ -236,7 +236,7 @@ async fn alter(
             .iter()
             .map(|partition| partition.partition_index)
             .filter(|index| is_known(&topic.topic_name, *index).is_some())
-            .collect();
+            .collect_tree();
         if let Some(id) = image.topics.by_name(&topic.topic_name).map(|it| it.id)
             && !partitions.is_empty()
         {

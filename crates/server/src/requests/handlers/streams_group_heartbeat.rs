@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use kalda_coordinator::streams::{MISSING_INTERNAL, StreamsHeartbeat};
 use kalda_metadata::Image;
-use kalda_model::validate_topic_name;
+use kalda_model::{CollectTree as _, validate_topic_name};
 use kalda_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use kalda_protocol::messages::streams_group_heartbeat::{
     Status, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, Topology,
@@ -54,7 +54,7 @@ pub(crate) fn topics(topology: &Topology) -> BTreeSet<&String> {
         let internal = internal.chain(&subtopology.state_changelog_topics).map(|topic| &topic.name);
         internal.chain(&subtopology.source_topics).chain(&subtopology.repartition_sink_topics)
     });
-    names.collect()
+    names.collect_tree()
 }
 
 fn wrong_topics(topology: &Topology) -> Option<String> {

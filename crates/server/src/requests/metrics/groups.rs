@@ -9,7 +9,7 @@ use kalda_coordinator::{AssignedTopic, GroupSummary};
 use kalda_inspect::lag::{Next, Threshold, Total};
 use kalda_metadata::{ConfigResource, Image, ResourceType, TopicImage};
 use kalda_metrics::{Family, Labels, Page, Value};
-use kalda_model::TopicId;
+use kalda_model::{CollectTree as _, TopicId};
 use kalda_partitions::TopicSettings;
 
 use super::families::{
@@ -262,7 +262,7 @@ fn reading<'a>(
             // Members share all partitions of their topics. Who only commits may have chosen a few.
             let all =
                 topic.partitions.keys().filter(|_| !group.is_simple && group.shared.is_empty());
-            (topic, all.map(|index| (*index, Some(Next::of_commit(None)))).collect())
+            (topic, all.map(|index| (*index, Some(Next::of_commit(None)))).collect_tree())
         });
         partitions.extend(places.filter(|(index, _)| topic.partitions.contains_key(index)));
     };

@@ -12,7 +12,7 @@ use std::time::Duration;
 use kalda_inspect::lag::Next;
 use kalda_metadata::Image;
 use kalda_metrics::Labels;
-use kalda_model::{BrokerId, Offset, TopicId};
+use kalda_model::{BrokerId, CollectTree as _, Offset, TopicId, Tree as _};
 use kalda_partitions::hosted::HostedPartition;
 use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use kalda_protocol::messages::list_offsets::{
@@ -153,7 +153,7 @@ impl Lags {
                 self.offsets_elsewhere(broker, image, &elsewhere, EARLIEST),
                 self.offsets_elsewhere(broker, image, &elsewhere, LATEST),
             );
-            let starts = BTreeMap::from_iter(starts);
+            let starts = BTreeMap::of(starts);
             for (place, end) in ends {
                 if let Ok(at) = partitions.binary_search_by_key(&place, |it| it.place) {
                     partitions[at].log = starts.get(&place).map(|start| *start..end);
@@ -164,7 +164,7 @@ impl Lags {
         let missing = self.remembered.lock().estimate(now_ms, by_partition);
         if !missing.is_empty() {
             let found = self.timestamps_elsewhere(broker, image, missing).await;
-            let found: BTreeMap<_, _> = found.into_iter().collect();
+            let found: BTreeMap<_, _> = found.into_iter().collect_tree();
             for position in
                 positions.iter_mut().filter(|it| it.lag.is_some() && it.lag_ms.is_none())
             {
@@ -199,7 +199,7 @@ impl Lags {
                 });
             }
             let ids: BTreeMap<String, TopicId> =
-                by_name.iter().map(|(name, (id, _))| (name.clone(), *id)).collect();
+                by_name.iter().map(|(name, (id, _))| (name.clone(), *id)).collect_tree();
             let topics = by_name.into_iter();
             let topics =
                 topics.map(|(name, (_, partitions))| ListOffsetsTopic { name, partitions });

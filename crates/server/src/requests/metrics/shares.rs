@@ -7,7 +7,7 @@ use kalda_coordinator::GroupSummary;
 use kalda_coordinator::share::ShareKeyOf;
 use kalda_inspect::lag::{Next, SHARE_RESET};
 use kalda_metadata::{ConfigResource, Image, ResourceType};
-use kalda_model::{BrokerId, TopicId};
+use kalda_model::{BrokerId, CollectTree as _, TopicId};
 use kalda_protocol::messages::read_share_group_state_summary::{
     PartitionData, ReadShareGroupStateSummaryRequest, ReadStateSummaryData,
 };
@@ -85,7 +85,7 @@ pub(super) async fn starts(
             Next::of_share_reset(image.configs.value(&resource, SHARE_RESET).unwrap_or("latest"))?,
         ))
     };
-    (stored.into_iter().filter_map(next).collect(), failed)
+    (stored.into_iter().filter_map(next).collect_tree(), failed)
 }
 
 /// Sends one request for each group, until the time is over.

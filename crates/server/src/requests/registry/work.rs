@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kalda_metadata::VIEW_SOURCE;
+use kalda_model::CollectTree as _;
 use kalda_protocol::ApiKey;
 use kalda_registry::{Action, AllRights, Code, Error, Request, Resource, Rights};
 use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
@@ -76,7 +77,7 @@ impl Rights for ClientRights<'_> {
         let (image, rules) = (self.cluster.node.image(), &self.cluster.access_control);
         let views = image.topics_with(VIEW_SOURCE);
         let shown = views.filter(|(view, _)| rules.shows_topic(self.access.caller, &view.name));
-        shown.map(|(_, source)| source.to_owned()).collect()
+        shown.map(|(_, source)| source.to_owned()).collect_tree()
     }
 }
 

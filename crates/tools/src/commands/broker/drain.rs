@@ -10,7 +10,7 @@ use kalda_client::admin::{
 };
 use kalda_extensions::settings::DECOMMISSIONED;
 use kalda_inspect::wait::Wait;
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 
 use super::plan::{Orders, Placed, Receiver, led_by, placed, without_replicas};
@@ -281,8 +281,10 @@ impl Work {
 
     /// Starts reassignments. Partitions that were deleted in the meantime are ignored.
     async fn reassign(&self, moves: Orders) -> Outcome {
-        let targets: BTreeMap<TopicPartition, Option<Vec<i32>>> =
-            moves.into_iter().map(|(partition, replicas)| (partition, Some(replicas))).collect();
+        let targets: BTreeMap<TopicPartition, Option<Vec<i32>>> = moves
+            .into_iter()
+            .map(|(partition, replicas)| (partition, Some(replicas)))
+            .collect_tree();
         let outcomes = self.admin.alter_reassignments(&targets, FactorChange::Allowed).await?;
         for (partition, outcome) in outcomes {
             match outcome {
@@ -341,7 +343,7 @@ impl Work {
                 orders => orders?,
             };
             let room = self.batch.saturating_sub(leaving);
-            let moves: Orders = orders.into_iter().take(room).collect();
+            let moves: Orders = orders.into_iter().take(room).collect_tree();
             if !moves.is_empty() {
                 self.reassign(moves).await?;
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_inspect::health::{all_endpoints, brokers};
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 
 use crate::connect::responding_client;
 use crate::failure::{Failure, Outcome};
@@ -67,5 +67,5 @@ async fn rows(admin: &Admin) -> Outcome<BTreeMap<BrokerId, Row>> {
         ];
         (id, row)
     });
-    Ok(rows.collect())
+    Ok(rows.collect_tree())
 }

@@ -8,7 +8,7 @@ use kalda_client::admin::{
 };
 use kalda_client::{Admin, Error, ErrorCode, Result};
 use kalda_extensions::settings::TOPIC_RULE;
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 
 use super::current::{BATCH, Current};
 use super::document::unknown;
@@ -49,7 +49,8 @@ pub(super) async fn problems(
         Subject::Topic(name) => Some((name.replace('.', "_"), name.as_str())),
         _ => None,
     });
-    let (metric_names, views) = (metric_names.collect(), views::remaining(plan, current).await?);
+    let (metric_names, views) =
+        (metric_names.collect_tree(), views::remaining(plan, current).await?);
     let changes_rules = plan.changes.iter().any(|it| matches!(it.subject, Subject::TopicRule(_)));
     let checker = Checker { current, wanted, own, allowed, metric_names, views, changes_rules };
     let mut problems = Vec::new();

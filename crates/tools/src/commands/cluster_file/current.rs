@@ -7,6 +7,7 @@ use kalda_client::admin::{
 };
 use kalda_client::{Admin, Error, ErrorCode, Node, Result, TopicPartition};
 use kalda_extensions::settings::TOPIC_RULE;
+use kalda_model::CollectTree as _;
 use kalda_protocol::Request;
 use kalda_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 
@@ -99,7 +100,7 @@ impl Current {
                 self.state.insert(subject, settings);
             }
         }
-        self.topics = topics.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
+        self.topics = topics.into_iter().map(|topic| (topic.name.clone(), topic)).collect_tree();
         Ok(())
     }
 
@@ -141,9 +142,9 @@ impl Current {
         let results = self.try_batch(&request).await.into_iter().flat_map(|it| it.results);
         let found = results.filter(|result| result.error_code == 0).map(|result| {
             let own = result.configs.into_iter().filter(|it| it.config_source == SET_ON_TOPIC);
-            (result.resource_name, own.map(|it| (it.name, or_hidden(it.value))).collect())
+            (result.resource_name, own.map(|it| (it.name, or_hidden(it.value))).collect_tree())
         });
-        found.collect()
+        found.collect_tree()
     }
 
     /// What is set on the subject itself.
@@ -157,7 +158,10 @@ impl Current {
             _ => ConfigSource::DynamicBroker,
         };
         let all = self.admin.describe_configs(&resource).await?.into_iter();
-        Ok(all.filter(|it| it.source == source).map(|it| (it.name, or_hidden(it.value))).collect())
+        Ok(all
+            .filter(|it| it.source == source)
+            .map(|it| (it.name, or_hidden(it.value)))
+            .collect_tree())
     }
 
     async fn read_configs(&mut self, subjects: Vec<Subject>) -> Result<()> {
@@ -192,7 +196,7 @@ impl Current {
         for user in self.admin.describe_scram_credentials(None).await? {
             let all =
                 user.credentials.iter().map(|(by, count)| (by.to_string(), count.to_string()));
-            self.state.insert(Subject::User(user.name.clone()), all.collect());
+            self.state.insert(Subject::User(user.name.clone()), all.collect_tree());
         }
         Ok(())
     }
@@ -203,7 +207,7 @@ impl Current {
             let parts: Vec<_> = parts.iter().map(|part| (*part, QuotaMatch::Any)).collect();
             for (entity, quotas) in self.admin.describe_client_quotas(&parts).await? {
                 let all = quotas.into_iter().map(|(key, value)| (key, value.to_string()));
-                self.state.insert(Subject::Quota(entity), all.collect());
+                self.state.insert(Subject::Quota(entity), all.collect_tree());
             }
         }
         Ok(())

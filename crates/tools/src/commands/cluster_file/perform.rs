@@ -9,6 +9,7 @@ use kalda_client::admin::{
 use kalda_client::{Error, Result};
 use kalda_inspect::users::{MECHANISMS, filter_of};
 use kalda_inspect::wait::Wait;
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
@@ -71,7 +72,9 @@ impl Current {
             return Results::new();
         }
         let results = self.try_batch(&request).await.into_iter().flat_map(|it| it.topics);
-        results.map(|it| (it.name, Error::from_code(it.error_code, it.error_message))).collect()
+        results
+            .map(|it| (it.name, Error::from_code(it.error_code, it.error_message)))
+            .collect_tree()
     }
 
     async fn acls(&self, changes: &[Change]) -> Result<()> {
@@ -149,7 +152,7 @@ impl Current {
     }
 
     pub(super) fn racks(&self) -> Racks {
-        self.nodes.iter().map(|node| (node.id.0, node.rack.clone())).collect()
+        self.nodes.iter().map(|node| (node.id.0, node.rack.clone())).collect_tree()
     }
 }
 
@@ -172,7 +175,7 @@ pub(super) fn new_topic(name: &str, change: &Change) -> NewTopic {
         partitions: change.number(PARTITIONS),
         replication_factor: change.number(REPLICAS),
         assignments: Vec::new(),
-        configs: configs.filter_map(|it| Some((it.name, it.value?))).collect(),
+        configs: configs.filter_map(|it| Some((it.name, it.value?))).collect_tree(),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_extensions::settings::TOPIC_RULE;
+use kalda_model::CollectTree as _;
 
 use super::plan::{Action, Change};
 use super::state::{REPLICAS, Settings, State, Subject};
@@ -11,7 +12,7 @@ use kalda_moves::units;
 pub(super) fn of_setting(name: &str, text: &str) -> Option<(Subject, Settings)> {
     let limits = text.split(';').filter_map(|limit| limit.split_once('='));
     let limits = limits.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()));
-    Some((Subject::TopicRule(name.strip_prefix(TOPIC_RULE)?.to_owned()), limits.collect()))
+    Some((Subject::TopicRule(name.strip_prefix(TOPIC_RULE)?.to_owned()), limits.collect_tree()))
 }
 
 /// A limit with plain numbers at both ends of its range.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{ConfigResource, ResourceType};
 use kalda_client::{Admin, ErrorCode, Result};
+use kalda_model::{CollectTree as _, Tree as _};
 use kalda_moves::kinds;
 
 use super::plan::{Action, Plan};
@@ -24,7 +25,7 @@ pub(super) async fn exceeded<'a>(
     }
     let topics =
         admin.describe_all_topics().await?.into_iter().filter(|it| !kinds::is_internal(&it.name));
-    let mut sizes = BTreeMap::from_iter(topics.map(|it| (it.name, it.partitions.len())));
+    let mut sizes = BTreeMap::of(topics.map(|it| (it.name, it.partitions.len())));
     let kinds = kinds::all(admin).await?;
     for change in &plan.changes {
         let Subject::Topic(name) = &change.subject else { continue };
@@ -56,7 +57,7 @@ async fn rules_with_totals(admin: &Admin) -> Result<State> {
         entries => entries?,
     };
     let all = entries.iter().filter_map(|it| rules::of_setting(&it.name, it.value.as_deref()?));
-    Ok(all.filter(|(_, limits)| LIMITS.iter().any(|it| limits.contains_key(*it))).collect())
+    Ok(all.filter(|(_, limits)| LIMITS.iter().any(|it| limits.contains_key(*it))).collect_tree())
 }
 
 /// `before` is the number of partitions that the topic had. A total that does not grow may stay above its limit.

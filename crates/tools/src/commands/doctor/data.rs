@@ -8,7 +8,7 @@ use kalda_extensions::calls::node::DISK_SLOW;
 use kalda_inspect::health::alerts::UNLOADED;
 use kalda_inspect::health::{ClusterState, some_of};
 use kalda_inspect::partitions::Troubles;
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, TopicPartition, Tree as _};
 use serde_json::Value;
 
 use super::{Finding, Target, space, unchecked};
@@ -64,10 +64,10 @@ pub(super) fn replication(
         findings.push(Finding::new(format!("Too many partitions: {}.", field("text")), fix));
     }
     // Each partition is named only with its worst trouble.
-    let mut named = BTreeSet::from_iter(&troubles.leaderless);
+    let mut named = BTreeSet::of(&troubles.leaderless);
     let refusing = Vec::from_iter(troubles.under_min_isr.iter().filter(|at| named.insert(at)));
     let lacking = Vec::from_iter(troubles.under_replicated.iter().filter(|at| named.insert(at)));
-    let tight = BTreeSet::from_iter(troubles.at_min_isr.iter().map(|at| &*at.topic));
+    let tight = BTreeSet::of(troubles.at_min_isr.iter().map(|at| &*at.topic));
     let (mut single, strict) = (Vec::new(), Vec::from_iter(tight));
     for topic in &state.topics {
         let replicas = topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(0);

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use kalda_client::Admin;
 use kalda_client::admin::{ConfigResource, ResourceType};
 use kalda_inspect::health::{ClusterState, from_each};
+use kalda_model::CollectTree as _;
 
 use super::nodes::is_local;
 
@@ -19,7 +20,7 @@ pub(super) async fn note(admin: &Admin, state: &ClusterState) -> Option<String> 
             Some(open(&value("listeners")?, &value("listener.security.protocol.map")?))
         }
     });
-    let names: BTreeSet<_> = found.await.into_values().flatten().flatten().collect();
+    let names: BTreeSet<_> = found.await.into_values().flatten().flatten().collect_tree();
     (!names.is_empty()).then(|| format!(
         "These listeners need neither a login nor TLS, unlike the others: {}. Protect them in listener.security.protocol.map, or keep clients away from their ports.",
         Vec::from_iter(names).join(", ")

@@ -8,7 +8,7 @@ use kalda_env::{Clock as _, SystemClock};
 use kalda_extensions::calls::node::NodeQuery;
 use kalda_inspect::health::alerts::CONNECTION_LIMIT;
 use kalda_inspect::health::{ClusterState, cause, from_each, voter_trouble};
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 
 use super::{Finding, Target, unchecked};
 use crate::kafka::features::levels::{METADATA_VERSION, Release};
@@ -129,7 +129,7 @@ pub(super) async fn clocks(admin: &Admin, state: &ClusterState) -> BTreeMap<Brok
             Some(ahead_ms(NodeQuery::clock_ms(&result)?, asked_ms, now_ms()))
         }
     });
-    clocks.await.into_iter().filter_map(|(id, ahead_ms)| Some((id, ahead_ms?))).collect()
+    clocks.await.into_iter().filter_map(|(id, ahead_ms)| Some((id, ahead_ms?))).collect_tree()
 }
 
 /// The node read its clock at some time between the request and the response.

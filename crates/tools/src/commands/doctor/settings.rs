@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kalda_client::Admin;
 use kalda_client::admin::{ConfigResource, ConfigSource, ResourceType};
 use kalda_inspect::health::{ClusterState, from_each};
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _, Tree as _};
 
 use super::Finding;
 
@@ -68,16 +68,16 @@ pub(super) async fn check(admin: &Admin, state: &ClusterState) -> Option<Vec<Fin
     // Defaults differ between releases, and no file can be corrected for that.
     let given = described.values().flatten().flatten();
     let given = given.filter(|setting| setting.source != ConfigSource::Default);
-    let given = BTreeSet::from_iter(given.map(|setting| &setting.name));
-    let brokers = BTreeMap::from_iter(described.iter().filter_map(|(id, all)| {
+    let given = BTreeSet::of(given.map(|setting| &setting.name));
+    let brokers = BTreeMap::of(described.iter().filter_map(|(id, all)| {
         let all = all.as_ref()?.iter().filter(|setting| given.contains(&setting.name));
-        Some((*id, all.map(|setting| (setting.name.clone(), setting.value.clone())).collect()))
+        Some((*id, all.map(|setting| (setting.name.clone(), setting.value.clone())).collect_tree()))
     }));
     (brokers.len() > 1).then(|| differences(&brokers))
 }
 
 fn differences(brokers: &BTreeMap<BrokerId, Values>) -> Vec<Finding> {
-    let names: BTreeSet<&String> = brokers.values().flat_map(Values::keys).collect();
+    let names: BTreeSet<&String> = brokers.values().flat_map(Values::keys).collect_tree();
     names.into_iter().filter_map(|name| difference(name, brokers)).collect()
 }
 

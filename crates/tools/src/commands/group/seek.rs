@@ -6,7 +6,7 @@ use std::io::Write as _;
 use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Admin, ErrorCode, TopicPartition};
 use kalda_inspect::reset::{self, Move, Target};
-use kalda_model::WallMs;
+use kalda_model::{CollectTree as _, Tree as _, WallMs};
 
 use super::{Kind, find, require_idle, unknown_group};
 use crate::commands::Request;
@@ -55,7 +55,7 @@ pub(super) fn run(request: &Request) -> Outcome {
     let consequence = if is_running { ", and make its members rejoin" } else { "" };
     request.confirm(&format!("Move the group {name} to these offsets{consequence}"))?;
     let plan = moves.into_iter().map(|it| (TopicPartition::new(it.topic, it.partition), it.new));
-    commit(request, kind, is_running, plan.collect())
+    commit(request, kind, is_running, plan.collect_tree())
 }
 
 /// The partitions of a group. A share group may have no offset in one yet.
@@ -66,10 +66,10 @@ async fn committed(
 ) -> Outcome<BTreeMap<TopicPartition, Option<i64>>> {
     if kind == Kind::Share {
         let all = admin.list_share_group_offsets(group).await?;
-        return Ok(all.into_iter().map(|it| (it.partition, it.start_offset)).collect());
+        return Ok(all.into_iter().map(|it| (it.partition, it.start_offset)).collect_tree());
     }
     let all = admin.list_group_offsets(group).await?;
-    Ok(all.into_iter().map(|(at, it)| (at, Some(it.offset))).collect())
+    Ok(all.into_iter().map(|(at, it)| (at, Some(it.offset))).collect_tree())
 }
 
 fn commit(request: &Request, kind: Kind, is_running: bool, plan: Plan) -> Outcome {
@@ -125,8 +125,7 @@ async fn preview(
     }
     partitions.sort();
     partitions.dedup();
-    let current =
-        BTreeMap::from_iter(committed.iter().filter_map(|(at, it)| Some((at.clone(), (*it)?))));
+    let current = BTreeMap::of(committed.iter().filter_map(|(at, it)| Some((at.clone(), (*it)?))));
     let leaders = admin.partition_leaders(&partitions).await?;
     for at in &partitions {
         match leaders.get(at) {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::{ErrorCode, TopicPartition};
 use kalda_inspect::partitions::{self, Replicas};
+use kalda_model::Tree as _;
 
 use super::chosen_or_all;
 use crate::commands::args::{flag, json, operand};
@@ -103,12 +104,12 @@ fn sizes(request: &Request) -> Outcome {
     request.connected(async |client| {
         let admin = client.admin();
         let topics = chosen_or_all(request, &admin).await?;
-        let wanted = BTreeSet::from_iter(topics.iter().flat_map(|topic| {
+        let wanted = BTreeSet::of(topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|it| TopicPartition::new(topic.name.as_str(), it.index))
         }));
         let brokers = Vec::from_iter(admin.nodes().await?.into_iter().map(|it| it.id));
         let tiered = admin.describe_tiered_replicas(&brokers).await?;
-        let tiered = BTreeMap::from_iter(tiered.iter().map(|it| ((it.broker, &it.partition), it)));
+        let tiered = BTreeMap::of(tiered.iter().map(|it| ((it.broker, &it.partition), it)));
         for (broker, dirs) in admin.describe_log_dirs(&brokers).await? {
             for dir in dirs {
                 if let Some(error) = &dir.error {

@@ -5,6 +5,7 @@ mod moves;
 
 use kalda_client::admin::{ElectionType, Operation, ResourceKind, TopicDescription};
 use kalda_client::{Admin, TopicPartition};
+use kalda_model::CollectTree as _;
 use serde_json::json;
 
 use super::args::{dry_run, flag, json, operand, yes};
@@ -93,7 +94,7 @@ fn elect(request: &Request) -> Outcome {
         }
         let kind = if is_unclean { ElectionType::Unclean } else { ElectionType::Preferred };
         let outcomes = match request.is_dry_run() {
-            true => wanted.into_iter().map(|at| (at, Ok(()))).collect(),
+            true => wanted.into_iter().map(|at| (at, Ok(()))).collect_tree(),
             false => admin.elect_leaders(kind, Some(&wanted)).await?,
         };
         let mut outcome = Ok(());

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, TopicPartition};
+use kalda_model::{CollectTree as _, Tree as _};
 
 use super::{SOME, check_right, chosen};
 use crate::commands::args::{dry_run, flag, number, operand, option};
@@ -113,7 +114,7 @@ async fn confirm_end(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
 
 fn replicas(topic: &TopicDescription) -> Replicas {
     let at = |index| TopicPartition::new(topic.name.as_str(), index);
-    topic.partitions.iter().map(|it| (at(it.index), it.replicas.clone())).collect()
+    topic.partitions.iter().map(|it| (at(it.index), it.replicas.clone())).collect_tree()
 }
 
 async fn plan(
@@ -138,7 +139,7 @@ async fn plan(
     if parsed.has("to") {
         current.values_mut().for_each(|replicas| replicas.clone_from(&ids));
     } else {
-        let wanted = BTreeSet::from_iter(ids);
+        let wanted = BTreeSet::of(ids);
         let factor =
             parsed.number("replicas")?.or(current.values().map(Vec::len).max()).unwrap_or(0);
         if !(1..=wanted.len()).contains(&factor) {

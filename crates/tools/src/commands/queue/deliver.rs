@@ -7,6 +7,7 @@ use std::time::Duration;
 use kalda_client::{Acknowledge, Client, Environment, Properties, ShareConsumer, SharedRecord};
 use kalda_inspect::schemas::Schemas;
 use kalda_inspect::webhook::{Refusal, Webhook};
+use kalda_model::Tree as _;
 use kalda_moves::units::duration_ms;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -75,7 +76,7 @@ fn run(request: &Request) -> Outcome {
         properties.set(name, value);
     }
     request.connected(async |first| {
-        let mut topics = BTreeSet::from_iter(parsed.values("topic").map(str::to_owned));
+        let mut topics = BTreeSet::of(parsed.values("topic").map(str::to_owned));
         if topics.is_empty() {
             let starts = match first.admin().list_share_group_starts(group).await {
                 Err(error) if error.code() == Some(kalda_client::ErrorCode::GroupIdNotFound) => Vec::new(),

@@ -9,6 +9,7 @@ use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, Resou
 use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::state::queue::{ORDER_BY_KEY, PAUSES, Pauses};
 use kalda_inspect::lag::SHARE_RESET;
+use kalda_model::CollectTree as _;
 use serde_json::json;
 
 use super::args::{dry_run, flag, json, number, operand, option};
@@ -109,7 +110,7 @@ async fn start(admin: &Admin, group: &str, topic: &str) -> Outcome {
     };
     let firsts = (0..count.ok_or_else(unknown)?)
         .map(|index| (TopicPartition::new(topic, index), OffsetSpec::Earliest));
-    let firsts = admin.list_offsets(&firsts.collect()).await?.into_iter();
+    let firsts = admin.list_offsets(&firsts.collect_tree()).await?.into_iter();
     let offsets = firsts
         .map(|(at, first)| Ok((at, first?.offset.map_or(0, |offset| offset.0))))
         .collect::<Outcome<_>>()?;

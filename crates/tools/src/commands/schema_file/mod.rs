@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use kalda_inspect::schemas::{Format, Import, Schema, Schemas, percent};
+use kalda_model::CollectTree as _;
 use serde_json::{Value, json};
 
 use crate::failure::{Failure, Outcome};
@@ -52,7 +53,7 @@ impl Hints {
             let (subject, version) = numbered.unwrap_or((place, "latest"));
             (name.to_owned(), [subject, version].map(str::to_owned))
         };
-        let registered = parsed.values("reference").map(reference).collect();
+        let registered = parsed.values("reference").map(reference).collect_tree();
         Ok(Self { format: format.transpose()?, registered })
     }
 }

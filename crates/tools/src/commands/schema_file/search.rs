@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use kalda_inspect::schemas::{Format, Schema, percent};
+use kalda_model::Tree as _;
 use serde_json::Value;
 
 use super::Part;
@@ -99,7 +100,7 @@ impl<'a> Search<'a> {
         let beside = beside.flatten().flatten().map(|it| it.path()).filter(is_schema);
         let by_namespace = format!("{}.avsc", name.replace('.', "/"));
         let mut texts = BTreeMap::new();
-        for path in BTreeSet::from_iter(beside.chain(self.above(&by_namespace))) {
+        for path in BTreeSet::of(beside.chain(self.above(&by_namespace))) {
             let is_small = path.metadata().is_ok_and(|it| it.is_file() && it.len() <= 4 << 20);
             if let Some(Ok(text)) = is_small.then(|| read(&path))
                 && Schema::avro_types(&text).iter().any(|it| it == name)

@@ -8,7 +8,7 @@ use kalda_client::admin::GroupMember;
 use kalda_extensions::calls::node::NodeQuery;
 use kalda_inspect::groups::{Group, Kind, Logs, Topics, survey};
 use kalda_inspect::health::from_each;
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -44,8 +44,11 @@ struct Reading {
 impl Reading {
     fn of(group: Group) -> (String, Self) {
         let (lag, is_shared) = (group.lag().exact(), group.kind() == Kind::Share);
-        let offsets =
-            group.positions.into_iter().filter_map(|it| Some((it.partition, it.offset?))).collect();
+        let offsets = group
+            .positions
+            .into_iter()
+            .filter_map(|it| Some((it.partition, it.offset?)))
+            .collect_tree();
         let reader = |member: GroupMember| {
             (format!("{}{}", member.client_id, member.host), member.assignment)
         };
@@ -57,7 +60,7 @@ impl Reading {
 
 pub(super) async fn sample(admin: &Admin) -> Outcome<Sample> {
     let found = survey(admin, |group| Kind::of(group) != Kind::Other, Topics::All).await?;
-    let (at, groups) = (Instant::now(), found.groups.into_iter().map(Reading::of).collect());
+    let (at, groups) = (Instant::now(), found.groups.into_iter().map(Reading::of).collect_tree());
     let (of_topics, activity) = tokio::join!(
         from_brokers(admin, &NodeQuery::TopicBytes),
         from_brokers(admin, &NodeQuery::Activity)

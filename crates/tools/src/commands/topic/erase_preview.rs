@@ -7,6 +7,7 @@ use std::time::Duration;
 use kalda_client::{Client, ConsumedRecord, ErrorCode};
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
 use kalda_inspect::reader::{End, Gap, Keys, ReadError, Selection, Start, Step};
+use kalda_model::CollectTree as _;
 use kalda_moves::erase::Wanted;
 use kalda_moves::kinds;
 use serde_json::json;
@@ -156,7 +157,7 @@ async fn count(
 ) -> Outcome<BTreeMap<i32, u64>> {
     let (bounds, mut counts) = (&erasure.orders[0].bounds, BTreeMap::new());
     if keys.is_empty() || bounds.is_empty() {
-        return Ok(bounds.keys().map(|partition| (*partition, 1)).collect());
+        return Ok(bounds.keys().map(|partition| (*partition, 1)).collect_tree());
     }
     let partition = bounds.keys().next().copied().filter(|_| bounds.len() == 1);
     let selection = Selection {

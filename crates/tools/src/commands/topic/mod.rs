@@ -31,6 +31,7 @@ use kalda_client::admin::{
     ConfigResource, NewTopic, Operation, ResourceKind, TopicListing, TopicRef,
 };
 use kalda_client::{Admin, Error, ErrorCode, OffsetSpec, TopicPartition};
+use kalda_model::{CollectTree as _, Tree as _};
 use kalda_moves::empty::Emptying;
 use kalda_moves::kinds::{self, is_internal};
 use serde_json::json;
@@ -128,7 +129,7 @@ fn refuse_internal(request: &Request, tool: &str) -> Outcome {
 }
 
 fn refuse_repeated(request: &Request) -> Outcome {
-    match BTreeSet::from_iter(&request.words).len() < request.words.len() {
+    match BTreeSet::of(&request.words).len() < request.words.len() {
         true => Err(Failure::usage("A name is there twice.")),
         false => Ok(()),
     }
@@ -197,7 +198,8 @@ fn offsets(request: &Request) -> Outcome {
         let all = (0..).take(count).map(|it| TopicPartition::new(request.name(), it));
         let mut rows = Vec::from_iter(all.clone().map(|it| cells![it.partition]));
         for spec in [OffsetSpec::Earliest, OffsetSpec::Latest] {
-            let listed = admin.list_offsets(&all.clone().map(|it| (it, spec)).collect()).await?;
+            let listed =
+                admin.list_offsets(&all.clone().map(|it| (it, spec)).collect_tree()).await?;
             for (row, listed) in rows.iter_mut().zip(listed.into_values()) {
                 row.push(listed?.offset.map(|it| it.0).into());
             }
@@ -241,7 +243,7 @@ fn alter(request: &Request) -> Outcome {
             None => Ok(()),
         }
     })?;
-    let configs = BTreeMap::from_iter(changes.iter().map(|it| (&it.name, &it.value)));
+    let configs = BTreeMap::of(changes.iter().map(|it| (&it.name, &it.value)));
     let data = json!({ "topic": name, "partitions": count, "configs": configs });
     request.report(["Changed", "change"], &what, data)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
 use kalda_client::{Admin, Client, Error, OffsetSpec, Record};
 use kalda_inspect::schema_ids::Guard;
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use kalda_moves::placement::{KeyPlacement, KeySample};
 
 use crate::failure::{Failure, Outcome};
@@ -101,7 +101,7 @@ impl Destination {
         // A new topic is empty, and its leaders may not know it yet.
         if placement == Placement::Offset && counts.contains_key(&topic) {
             let all = (0..partitions).map(|at| TopicPartition::new(topic.as_str(), at));
-            let all = all.map(|partition| (partition, OffsetSpec::Latest)).collect();
+            let all = all.map(|partition| (partition, OffsetSpec::Latest)).collect_tree();
             for (at, found) in admin.list_offsets(&all).await? {
                 ends.insert(at.partition, found?.offset.map_or(0, |offset| offset.0));
             }

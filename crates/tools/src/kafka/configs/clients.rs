@@ -6,6 +6,7 @@ use std::net::ToSocketAddrs as _;
 
 use kalda_client::Admin;
 use kalda_client::admin::{QuotaEntity, QuotaMatch, QuotaPart, Quotas, ScramChange};
+use kalda_model::CollectTree as _;
 use kalda_security::quota::QuotaKind;
 use kalda_security::sasl::scram::{ITERATIONS_DEFAULT, ITERATIONS_MIN};
 use kalda_security::sasl::{Mechanism, ScramMechanism};
@@ -205,7 +206,7 @@ impl Clients {
             QuotaMatch::Name(name) => (*part, Some(name.clone())),
             QuotaMatch::Default | QuotaMatch::Any => (*part, None),
         };
-        self.0.iter().map(part).collect()
+        self.0.iter().map(part).collect_tree()
     }
 
     /// Refuses to delete a quota that is not set, as Kafka does.
@@ -237,7 +238,7 @@ impl Clients {
         if let Format::Data(encoding) = format {
             let quotas = quotas.iter().map(|(entity, quotas)| {
                 let entity: BTreeMap<&str, &Option<String>> =
-                    entity.iter().map(|(part, name)| (part.name(), name)).collect();
+                    entity.iter().map(|(part, name)| (part.name(), name)).collect_tree();
                 json!({ "entity": entity, "quotas": quotas })
             });
             let users = users.iter().map(|user| {
@@ -245,7 +246,7 @@ impl Clients {
                     .credentials
                     .iter()
                     .map(|(mechanism, iterations)| (mechanism.to_string(), *iterations))
-                    .collect();
+                    .collect_tree();
                 json!({ "entity": { "user": user.name }, "scramIterations": credentials })
             });
             return encoding.print(&quotas.chain(users).collect());

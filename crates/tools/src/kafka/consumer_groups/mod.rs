@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use kalda_client::{Admin, OffsetSpec};
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use regex_lite::Regex;
 
 use crate::call::Call;
@@ -163,7 +163,7 @@ pub(crate) async fn log_ends(admin: &Admin, partitions: &[TopicPartition]) -> Ou
     let leaders = admin.partition_leaders(partitions).await?;
     let led = leaders.into_iter().filter(|(_, has_leader)| *has_leader);
     let wanted: BTreeMap<TopicPartition, OffsetSpec> =
-        led.map(|(partition, _)| (partition, OffsetSpec::Latest)).collect();
+        led.map(|(partition, _)| (partition, OffsetSpec::Latest)).collect_tree();
     let mut ends = LogEnds::new();
     for (partition, listed) in admin.list_offsets(&wanted).await? {
         if let Ok(Some(offset)) = listed.map(|listed| listed.offset) {

@@ -9,7 +9,7 @@ use std::io::Write;
 use kalda_client::admin::TopicRef;
 use kalda_client::{Admin, CommittedOffset, CommittedOffsets, Error, OffsetSpec};
 use kalda_env::{Clock, SystemClock};
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 
 use super::topics::TopicArg;
@@ -243,7 +243,8 @@ async fn plan(
         Scenario::Earliest => offsets(admin, &partitions, OffsetSpec::Earliest).await?,
         Scenario::Latest => offsets(admin, &partitions, OffsetSpec::Latest).await?,
         Scenario::Offset(offset) => {
-            let wanted = partitions.into_iter().map(|partition| (partition, *offset)).collect();
+            let wanted =
+                partitions.into_iter().map(|partition| (partition, *offset)).collect_tree();
             clamp(admin, &wanted).await?
         }
         Scenario::ShiftBy(by) => {
@@ -325,7 +326,7 @@ async fn list(
     partitions: &[TopicPartition],
     spec: OffsetSpec,
 ) -> Outcome<BTreeMap<TopicPartition, Option<i64>>> {
-    let wanted = partitions.iter().map(|partition| (partition.clone(), spec)).collect();
+    let wanted = partitions.iter().map(|partition| (partition.clone(), spec)).collect_tree();
     let mut all = BTreeMap::new();
     for (partition, listed) in admin.list_offsets(&wanted).await? {
         all.insert(partition, listed?.offset.map(|offset| offset.0));
@@ -335,7 +336,10 @@ async fn list(
 
 async fn offsets(admin: &Admin, partitions: &[TopicPartition], spec: OffsetSpec) -> Outcome<Plan> {
     let listed = list(admin, partitions, spec).await?;
-    Ok(listed.into_iter().filter_map(|(partition, offset)| Some((partition, offset?))).collect())
+    Ok(listed
+        .into_iter()
+        .filter_map(|(partition, offset)| Some((partition, offset?)))
+        .collect_tree())
 }
 
 /// The first offsets at or after a timestamp, or the end offsets if there are none.
@@ -406,11 +410,11 @@ fn within(wanted: &Plan, starts: &Plan, ends: &Plan) -> Plan {
         };
         (partition.clone(), to)
     });
-    clamped.collect()
+    clamped.collect_tree()
 }
 
 pub(crate) fn commits(plan: &Plan) -> CommittedOffsets {
-    plan.iter().map(|(at, offset)| (at.clone(), CommittedOffset::at(*offset))).collect()
+    plan.iter().map(|(at, offset)| (at.clone(), CommittedOffset::at(*offset))).collect_tree()
 }
 
 pub(crate) fn table(plans: &Plans) -> Table {

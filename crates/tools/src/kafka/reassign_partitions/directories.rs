@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_inspect::wait::Wait;
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 
 use super::file::{Directories, Replica};
@@ -42,7 +42,7 @@ type States = BTreeMap<Replica, State>;
 
 /// The states of these moves.
 pub(super) async fn states(admin: &Admin, targets: BTreeMap<Replica, String>) -> Outcome<States> {
-    let brokers: BTreeSet<i32> = targets.keys().map(|replica| replica.broker).collect();
+    let brokers: BTreeSet<i32> = targets.keys().map(|replica| replica.broker).collect_tree();
     let brokers: Vec<BrokerId> = brokers.into_iter().map(BrokerId).collect();
     if !brokers.is_empty() {
         // The client must know the addresses of the brokers.
@@ -178,7 +178,7 @@ pub(super) async fn stop_moves(
         State::Active { current, .. } => Some((replica, current)),
         _ => None,
     });
-    let back: BTreeMap<Replica, String> = back.collect();
+    let back: BTreeMap<Replica, String> = back.collect_tree();
     if back.is_empty() {
         return Ok(print_line("None of the specified partition moves are active.")?);
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use serde_json::{Value, json};
 
 use super::{Replicas, joined};
@@ -104,7 +104,7 @@ impl ReassignmentFile {
 
     /// The topics of the plan.
     pub(crate) fn topics(&self) -> BTreeSet<String> {
-        self.assignments.iter().map(|it| it.partition.topic.to_string()).collect()
+        self.assignments.iter().map(|it| it.partition.topic.to_string()).collect_tree()
     }
 
     /// The target replicas of each partition.
@@ -120,7 +120,7 @@ impl ReassignmentFile {
                 (Replica { broker: *broker, partition: partition.clone() }, dir.clone())
             })
         });
-        replicas.filter(|(_, dir)| dir != ANY).collect()
+        replicas.filter(|(_, dir)| dir != ANY).collect_tree()
     }
 }
 
@@ -166,7 +166,7 @@ pub(crate) fn parse_topics(text: &str) -> Result<BTreeSet<String>, String> {
             joined(twice, ", ")
         ));
     }
-    Ok(topics.into_iter().collect())
+    Ok(topics.into_iter().collect_tree())
 }
 
 /// The items that occur more than once.

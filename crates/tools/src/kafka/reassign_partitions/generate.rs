@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::{Admin, Node};
 use kalda_env::{OsRng, Rng as _};
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 
 use super::{Replicas, directories, error, file, joined, read_file, replicas_of};
 use crate::failure::Outcome;
@@ -63,7 +63,7 @@ fn parse_brokers(list: &str) -> Result<BTreeSet<i32>, String> {
     if !twice.is_empty() {
         return Err(format!("Broker list contains duplicate entries: [{}]", joined(twice, ", ")));
     }
-    Ok(ids.into_iter().collect())
+    Ok(ids.into_iter().collect_tree())
 }
 
 fn targets(
@@ -137,7 +137,7 @@ fn alternate_racks(targets: &[Target]) -> Vec<&Target> {
 /// increasing shift. A rack is reused only after all racks are used.
 fn place(brokers: &[&Target], number: usize, factor: usize, start: Start) -> Vec<i32> {
     let count = brokers.len();
-    let racks: BTreeSet<Option<&str>> = brokers.iter().map(|it| it.rack.as_deref()).collect();
+    let racks: BTreeSet<Option<&str>> = brokers.iter().map(|it| it.rack.as_deref()).collect_tree();
     let (first, shift) = ((number + start.first) % count, start.shift + number / count);
     let mut replicas = Vec::new();
     let mut taken = BTreeSet::new();

@@ -14,7 +14,7 @@ use std::time::Duration;
 use kalda_client::admin::{FactorChange, Reassignment, TopicRef};
 use kalda_client::{Admin, Error};
 use kalda_inspect::wait::Wait;
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 use serde_json::json;
 
@@ -187,7 +187,7 @@ pub(crate) async fn start(admin: &Admin, parsed: &Parsed, plan: &ReassignmentFil
         false => FactorChange::Allowed,
     };
     let targets: BTreeMap<TopicPartition, Option<Vec<i32>>> =
-        plan.replicas().map(|(partition, replicas)| (partition, Some(replicas))).collect();
+        plan.replicas().map(|(partition, replicas)| (partition, Some(replicas))).collect_tree();
     let outcomes = admin.alter_reassignments(&targets, factor).await?;
     let failed = failures(&outcomes);
     if !failed.is_empty() {
@@ -210,7 +210,7 @@ fn failures(outcomes: &BTreeMap<TopicPartition, kalda_client::Result<()>>) -> St
 }
 
 async fn check_brokers(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
-    let known: BTreeSet<i32> = admin.nodes().await?.iter().map(|node| node.id.0).collect();
+    let known: BTreeSet<i32> = admin.nodes().await?.iter().map(|node| node.id.0).collect_tree();
     let mut wanted = plan.assignments.iter().flat_map(|assignment| &assignment.replicas);
     match wanted.find(|broker| !known.contains(broker)) {
         Some(unknown) => Err(error(format!("Unknown broker id {unknown}"))),
@@ -220,7 +220,7 @@ async fn check_brokers(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
 
 async fn current_of(admin: &Admin, plan: &ReassignmentFile) -> Outcome<Replicas> {
     let wanted: BTreeSet<TopicPartition> =
-        plan.assignments.iter().map(|assignment| assignment.partition.clone()).collect();
+        plan.assignments.iter().map(|assignment| assignment.partition.clone()).collect_tree();
     let mut current = replicas_of(admin, &plan.topics()).await?;
     let missing: Vec<&TopicPartition> =
         wanted.iter().filter(|partition| !current.contains_key(partition)).collect();
@@ -321,7 +321,7 @@ pub(crate) async fn stop(admin: &Admin, parsed: &Parsed, plan: &ReassignmentFile
         .replicas()
         .filter(|(partition, _)| moving.contains_key(partition))
         .map(|(partition, _)| (partition, None))
-        .collect();
+        .collect_tree();
     if ended.is_empty() {
         print_line("None of the specified partition reassignments are active.")?;
     } else {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, Reassignment, ResourceType};
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 
 use super::file::ReassignmentFile;
 use super::{Replicas, joined, s};
@@ -37,19 +37,19 @@ type MoveMap = BTreeMap<TopicPartition, Move>;
 impl Moves<'_> {
     fn map(&self) -> MoveMap {
         let under_way = self.moving.iter().map(|(partition, moving)| {
-            let destinations: BTreeSet<i32> = moving.adding.iter().copied().collect();
+            let destinations: BTreeSet<i32> = moving.adding.iter().copied().collect_tree();
             let all = moving.replicas.iter().copied();
-            let sources = all.filter(|broker| !destinations.contains(broker)).collect();
+            let sources = all.filter(|broker| !destinations.contains(broker)).collect_tree();
             (partition.clone(), Move { sources, destinations })
         });
-        let mut map: MoveMap = under_way.collect();
+        let mut map: MoveMap = under_way.collect_tree();
         for (partition, replicas) in self.plan.replicas() {
             let sources = match map.get(&partition) {
                 Some(under_way) => under_way.sources.clone(),
-                None => self.current.get(&partition).into_iter().flatten().copied().collect(),
+                None => self.current.get(&partition).into_iter().flatten().copied().collect_tree(),
             };
-            let wanted: BTreeSet<i32> = replicas.into_iter().collect();
-            let destinations = wanted.difference(&sources).copied().collect();
+            let wanted: BTreeSet<i32> = replicas.into_iter().collect_tree();
+            let destinations = wanted.difference(&sources).copied().collect_tree();
             map.insert(partition, Move { sources, destinations });
         }
         map
@@ -63,7 +63,7 @@ fn pairs(map: &MoveMap, side: fn(&Move) -> &BTreeSet<i32>) -> BTreeMap<String, S
         let pairs = topics.entry(partition.topic.to_string()).or_default();
         pairs.extend(side(one).iter().map(|broker| format!("{}:{broker}", partition.partition)));
     }
-    topics.into_iter().map(|(topic, pairs)| (topic, joined(pairs, ","))).collect()
+    topics.into_iter().map(|(topic, pairs)| (topic, joined(pairs, ","))).collect_tree()
 }
 
 fn set_to(name: &str, value: &str) -> ConfigChange {
@@ -76,7 +76,7 @@ fn broker(id: i32) -> ConfigResource {
 
 /// Only a broker that runs can change its rates. The others copy nothing.
 async fn live(admin: &Admin) -> Outcome<BTreeSet<i32>> {
-    Ok(admin.nodes().await?.iter().map(|node| node.id.0).collect())
+    Ok(admin.nodes().await?.iter().map(|node| node.id.0).collect_tree())
 }
 
 /// Bytes a second.
@@ -96,8 +96,11 @@ pub(crate) async fn set(admin: &Admin, rates: Rates, moves: &Moves<'_>) -> Outco
             let changes = [set_to(LEADERS, &leaders), set_to(FOLLOWERS, &followers)];
             admin.alter_configs(&ConfigResource::topic(&topic), &changes).await?;
         }
-        let brokers: BTreeSet<i32> =
-            map.values().flat_map(|one| one.sources.union(&one.destinations)).copied().collect();
+        let brokers: BTreeSet<i32> = map
+            .values()
+            .flat_map(|one| one.sources.union(&one.destinations))
+            .copied()
+            .collect_tree();
         let rate = rate.to_string();
         for &id in brokers.intersection(&live(admin).await?) {
             let changes = [set_to(LEADER_RATE, &rate), set_to(FOLLOWER_RATE, &rate)];
@@ -107,7 +110,7 @@ pub(crate) async fn set(admin: &Admin, rates: Rates, moves: &Moves<'_>) -> Outco
     }
     if let Some(rate) = between_dirs {
         let brokers: BTreeSet<i32> =
-            moves.plan.directories().keys().map(|replica| replica.broker).collect();
+            moves.plan.directories().keys().map(|replica| replica.broker).collect_tree();
         for id in brokers {
             let changes = [set_to(DIRECTORY_RATE, &rate.to_string())];
             admin.alter_configs(&broker(id), &changes).await?;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, Error, OffsetSpec, parse_servers};
 use kalda_env::{Clock as _, SystemClock};
-use kalda_model::{BrokerId, TopicPartition, Uuid, WallMs};
+use kalda_model::{BrokerId, CollectTree as _, TopicPartition, Uuid, WallMs};
 use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -161,9 +161,9 @@ async fn partitions(
         let name = |index| TopicPartition::new(topic.name.as_str(), index);
         topic.partitions.iter().map(move |partition| (name(partition.index), (topic.id, partition)))
     });
-    let named: BTreeMap<_, _> = named.collect();
+    let named: BTreeMap<_, _> = named.collect_tree();
     let list = async |spec| {
-        let wanted = named.keys().map(|partition| (partition.clone(), spec)).collect();
+        let wanted = named.keys().map(|partition| (partition.clone(), spec)).collect_tree();
         Ok::<_, Failure>(admin.list_offsets(&wanted).await?)
     };
     let (starts, mut ends) = (list(from).await?, list(OffsetSpec::Latest).await?);

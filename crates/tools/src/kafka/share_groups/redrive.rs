@@ -18,7 +18,7 @@ use kalda_client::{
 use kalda_inspect::dead_letter::{ABOUT, Origin};
 use kalda_inspect::queue::SKIPPED_MAX;
 use kalda_inspect::reader::{End, Gap, ReadError, Reader, Selection, Start, Step};
-use kalda_model::TopicPartition;
+use kalda_model::{TopicPartition, Tree as _};
 use tokio::time::Instant;
 
 use crate::connect::client;
@@ -107,7 +107,7 @@ async fn unfinished<'a>(
         Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Vec::new(),
         known => known?,
     };
-    let known = BTreeMap::from_iter(known.iter().map(|it| (&it.partition, it)));
+    let known = BTreeMap::of(known.iter().map(|it| (&it.partition, it)));
     for (at, end) in ends {
         let (start, lag) = known.get(at).map_or((None, None), |it| (it.start_offset, it.lag));
         let left = start.unwrap_or(0)..end.offset.map_or(0, |end| end.0);

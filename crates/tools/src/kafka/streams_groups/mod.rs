@@ -11,7 +11,7 @@ use std::io::Write;
 
 use kalda_client::admin::{GroupListing, StreamsGroupDescription};
 use kalda_client::{Admin, Error, OffsetSpec};
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 
 use crate::call::Call;
@@ -59,8 +59,8 @@ async fn act(parsed: &Parsed, admin: &Admin, output: &mut Output) -> Outcome {
         return Ok(output.flush()?);
     }
     let groups: BTreeSet<String> = match parsed.has("all-groups") {
-        true => listed.iter().map(|group| group.group_id.clone()).collect(),
-        false => parsed.values("group").map(str::to_owned).collect(),
+        true => listed.iter().map(|group| group.group_id.clone()).collect_tree(),
+        false => parsed.values("group").map(str::to_owned).collect_tree(),
     };
     if parsed.has("describe") {
         for group in &groups {
@@ -133,10 +133,11 @@ async fn offsets(
     let assigned = described.group.members.iter().flat_map(|it| described.partitions_of(it));
     let read = described.source_topics();
     let known = committed.keys().filter(|at| read.contains(&*at.topic)).cloned();
-    let partitions: BTreeSet<TopicPartition> = assigned.chain(known).collect();
+    let partitions: BTreeSet<TopicPartition> = assigned.chain(known).collect_tree();
     let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
     let ends = log_ends(admin, &partitions).await?;
-    let wanted = ends.keys().map(|partition| (partition.clone(), OffsetSpec::Earliest)).collect();
+    let wanted =
+        ends.keys().map(|partition| (partition.clone(), OffsetSpec::Earliest)).collect_tree();
     let mut starts = BTreeMap::new();
     for (partition, listed) in admin.list_offsets(&wanted).await? {
         starts.extend(listed?.offset.map(|offset| (partition, offset.0)));

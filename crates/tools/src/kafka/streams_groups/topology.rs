@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_model::CollectTree as _;
 use kalda_protocol::messages::streams_group_describe::{
     TopologyDescription, TopologyDescriptionNode as Node,
 };
@@ -61,7 +62,7 @@ fn describe(node: &Node, before: &BTreeSet<&str>) -> String {
 }
 
 fn names<'a>(names: impl Iterator<Item = &'a str>) -> String {
-    let names: BTreeSet<&str> = names.collect();
+    let names: BTreeSet<&str> = names.collect_tree();
     match names.is_empty() {
         true => "none".to_owned(),
         false => names.into_iter().collect::<Vec<_>>().join(", "),

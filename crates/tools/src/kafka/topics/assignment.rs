@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use kalda_model::CollectTree as _;
+
 /// Parses the value of `--replica-assignment`.
 pub(super) fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, String> {
     let mut assignment: Vec<Vec<i32>> = Vec::new();
@@ -13,11 +15,11 @@ pub(super) fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, String> {
             let broker = id.parse().map_err(|_| format!("For input string: \"{id}\""))?;
             brokers.push(broker);
         }
-        let distinct: BTreeSet<i32> = brokers.iter().copied().collect();
+        let distinct: BTreeSet<i32> = brokers.iter().copied().collect_tree();
         if distinct.len() < brokers.len() {
             let mut twice = brokers.clone();
             twice.retain(|id| brokers.iter().filter(|other| *other == id).count() > 1);
-            let twice: BTreeSet<String> = twice.iter().map(ToString::to_string).collect();
+            let twice: BTreeSet<String> = twice.iter().map(ToString::to_string).collect_tree();
             let twice: Vec<String> = twice.into_iter().collect();
             return Err(format!(
                 "Partition replica lists may not contain duplicate entries: {}",

@@ -7,7 +7,7 @@ use kalda_client::{
     Client, CommittedOffset, ConsumedRecord, GroupConsumer, RebalanceListener, Rebalancing,
     Subscription,
 };
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 use serde_json::{Value, json};
 
 use super::{POLL_WAIT, event, record_data};
@@ -185,12 +185,12 @@ fn report(records: &[ConsumedRecord], is_verbose: bool) -> Outcome<BTreeMap<Topi
     });
     let partitions: Vec<Value> = partitions.collect();
     event("records_consumed", json!({ "count": records.len(), "partitions": partitions }))?;
-    Ok(ranges.into_iter().map(|(partition, (.., last))| (partition, last + 1)).collect())
+    Ok(ranges.into_iter().map(|(partition, (.., last))| (partition, last + 1)).collect_tree())
 }
 
 async fn commit(consumer: &mut GroupConsumer, ends: &BTreeMap<TopicPartition, i64>) -> Outcome {
     let offsets = ends.iter().map(|(at, end)| (at.clone(), CommittedOffset::at(*end)));
-    let committed = consumer.commit_offsets(&offsets.collect()).await;
+    let committed = consumer.commit_offsets(&offsets.collect_tree()).await;
     let offsets = ends.iter().map(|(partition, end)| at(partition, json!({ "offset": end })));
     let mut fields = json!({ "offsets": offsets.collect::<Vec<_>>() });
     if let Err(error) = &committed {

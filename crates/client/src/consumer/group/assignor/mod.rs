@@ -9,7 +9,7 @@ mod user_data;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 
 pub(super) use user_data::Previous;
 
@@ -92,7 +92,7 @@ impl Assignor {
             (instance.is_none(), instance.unwrap_or(&member.member_id))
         });
         let mut assignments: Assignments =
-            members.iter().map(|member| (member.member_id.clone(), Vec::new())).collect();
+            members.iter().map(|member| (member.member_id.clone(), Vec::new())).collect_tree();
         let mut give = |member: &Subscriber, topic: &str, partition| {
             if let Some(assigned) = assignments.get_mut(&member.member_id) {
                 assigned.push(TopicPartition::new(topic, partition));

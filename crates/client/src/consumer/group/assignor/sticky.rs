@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_model::TopicPartition;
+use kalda_model::{CollectTree as _, TopicPartition};
 
 use super::{Assignments, PartitionCounts, Subscriber};
 
@@ -21,7 +21,7 @@ pub(super) fn assign(members: &[&Subscriber], counts: &PartitionCounts) -> Assig
                 (0..members.len()).filter(|&index| members[index].subscribes_to(topic));
             (topic.as_str(), subscribed.collect())
         })
-        .collect();
+        .collect_tree();
     let mut owners = claims(members, counts);
     let mut loads = vec![0_usize; members.len()];
     owners.values().for_each(|owner| loads[*owner] += 1);
@@ -38,7 +38,7 @@ pub(super) fn assign(members: &[&Subscriber], counts: &PartitionCounts) -> Assig
     }
     balance(&readers, &mut owners, &mut loads);
     let mut assignments: Assignments =
-        members.iter().map(|member| (member.member_id.clone(), Vec::new())).collect();
+        members.iter().map(|member| (member.member_id.clone(), Vec::new())).collect_tree();
     for (partition, owner) in owners {
         assignments.entry(members[owner].member_id.clone()).or_default().push(partition);
     }
@@ -67,7 +67,7 @@ fn claims(members: &[&Subscriber], counts: &PartitionCounts) -> BTreeMap<TopicPa
         let is_read = members[owner].subscribes_to(&partition.topic);
         (exists && is_read).then(|| (partition.clone(), owner))
     };
-    claims.into_iter().filter_map(still_valid).collect()
+    claims.into_iter().filter_map(still_valid).collect_tree()
 }
 
 fn least_loaded(readers: &[usize], loads: &[usize]) -> Option<usize> {
@@ -98,12 +98,12 @@ fn balance(
 /// next assignment contains them.
 pub(super) fn without_moving(members: &[&Subscriber], assignments: Assignments) -> Assignments {
     let held: BTreeSet<&TopicPartition> =
-        members.iter().flat_map(|member| &member.previous.partitions).collect();
+        members.iter().flat_map(|member| &member.previous.partitions).collect_tree();
     let mut settled = Assignments::new();
     for (member_id, mut partitions) in assignments {
         let own = members.iter().find(|member| member.member_id == member_id);
         let own: BTreeSet<&TopicPartition> =
-            own.into_iter().flat_map(|member| &member.previous.partitions).collect();
+            own.into_iter().flat_map(|member| &member.previous.partitions).collect_tree();
         partitions.retain(|partition| own.contains(partition) || !held.contains(partition));
         settled.insert(member_id, partitions);
     }

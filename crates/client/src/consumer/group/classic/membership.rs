@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use kalda_model::{MonotonicMs, TopicPartition};
+use kalda_model::{CollectTree as _, MonotonicMs, TopicPartition};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::heartbeat::HeartbeatRequest;
 use kalda_protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
@@ -194,7 +194,7 @@ impl Membership {
     }
 
     fn assign(&mut self, partitions: Vec<TopicPartition>) -> Step {
-        let kept: BTreeSet<&TopicPartition> = partitions.iter().collect();
+        let kept: BTreeSet<&TopicPartition> = partitions.iter().collect_tree();
         let before = &self.assigned.partitions;
         let revokes = self.is_reading && before.iter().any(|partition| !kept.contains(partition));
         self.phase = if revokes { Phase::Revoking } else { Phase::Stable };
@@ -374,7 +374,7 @@ impl Membership {
     pub(super) fn on_metadata(&mut self, now: MonotonicMs, count_of: impl Fn(&str) -> Option<i32>) {
         let Some((_, counts, recheck_at)) = &mut self.counted else { return };
         let known = |topic: &String| Some((topic.clone(), count_of(topic)?));
-        let known: PartitionCounts = counts.keys().filter_map(known).collect();
+        let known: PartitionCounts = counts.keys().filter_map(known).collect_tree();
         // They may also be older than those of the last count, so only a change is a reason to count again.
         if known != self.fetched_counts && known.iter().any(|(topic, it)| counts[topic] != *it) {
             *recheck_at = now;

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kalda_model::CollectTree as _;
 use kalda_protocol::Request;
 use kalda_protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 use kalda_protocol::messages::leave_group::LeaveGroupRequest;
@@ -152,7 +153,7 @@ impl Task {
                 let count = metadata.topic(&topic)?.partition_count();
                 Some((topic, count))
             };
-            topics.into_iter().filter_map(count).collect()
+            topics.into_iter().filter_map(count).collect_tree()
         }))
     }
 }

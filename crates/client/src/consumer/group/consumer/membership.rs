@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::{MonotonicMs, TopicPartition, Uuid};
+use kalda_model::{CollectTree as _, MonotonicMs, TopicPartition, Uuid};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
@@ -244,7 +244,7 @@ impl Membership {
         self.heartbeat_at = now + i64::from(response.heartbeat_interval_ms);
         if let Some(assignment) = response.assignment {
             let topics = assignment.topic_partitions.into_iter();
-            let assigned = topics.map(|topic| (topic.topic_id, topic.partitions)).collect();
+            let assigned = topics.map(|topic| (topic.topic_id, topic.partitions)).collect_tree();
             self.phase = Phase::Naming(assigned);
         }
     }

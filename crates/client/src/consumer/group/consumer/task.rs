@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kalda_model::Uuid;
+use kalda_model::{CollectTree as _, Uuid};
 use kalda_protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -101,7 +101,7 @@ impl Task {
         let known = || {
             self.link.cluster.with_metadata(|metadata| {
                 let name = |id: &Uuid| Some((*id, metadata.topic_name(*id)?.to_owned()));
-                assigned.keys().filter_map(name).collect::<BTreeMap<_, _>>()
+                assigned.keys().filter_map(name).collect_tree::<BTreeMap<_, _>>()
             })
         };
         let names = known();

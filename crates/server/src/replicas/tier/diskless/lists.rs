@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kalda_bucket::Object;
+use kalda_model::CollectTree as _;
 use kalda_records::BatchHeader;
 use kalda_records::placeholder::ObjectId;
 use kalda_storage::ObjectSet;
@@ -37,7 +38,7 @@ pub(in crate::replicas::tier) async fn lists(
     wanted: &[Sought],
 ) -> Result<Lists, TierError> {
     let below: BTreeMap<_, _> =
-        wanted.iter().filter(|it| it.is_diskless).map(|it| (it.key(), it.below)).collect();
+        wanted.iter().filter(|it| it.is_diskless).map(|it| (it.key(), it.below)).collect_tree();
     let (mut lists, keys) = (Lists::default(), &tier.diskless.keys);
     if below.is_empty() {
         return Ok(lists);

@@ -10,7 +10,7 @@ use kalda_bucket::BucketError;
 use kalda_extensions::calls::erase::ErasurePlace;
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_metadata::{BrokerRegistration, DISKLESS_ENABLE, Image};
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, CollectTree as _};
 use kalda_protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
 use kalda_records::placeholder::ObjectId;
 use kalda_storage::{ObjectSet, Shelf, Tally};
@@ -33,7 +33,7 @@ pub(crate) async fn report(
     wanted: &[DescribableLogDirTopic],
 ) -> Option<ObjectReport> {
     let (tier, replicas) = (replicas.tier.as_ref()?, Arc::clone(replicas));
-    let wanted: BTreeSet<String> = wanted.iter().map(|it| it.topic.clone()).collect();
+    let wanted: BTreeSet<String> = wanted.iter().map(|it| it.topic.clone()).collect_tree();
     // First, so that the logs have all placeholders of these objects.
     let writer = tier.writer();
     let look = move || {
@@ -196,7 +196,7 @@ fn diskless_topics(image: &Image) -> BTreeSet<String> {
     let all = image
         .topics_with(DISKLESS_ENABLE)
         .filter(|(topic, _)| is_on(image, topic, DISKLESS_ENABLE));
-    all.map(|(topic, _)| topic.name.to_string()).collect()
+    all.map(|(topic, _)| topic.name.to_string()).collect_tree()
 }
 
 /// Whether a round is due at once: an erasure waits for it, or must later know that a topic was diskless.

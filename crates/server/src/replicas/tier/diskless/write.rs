@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kalda_env::Rng;
-use kalda_model::{LeaderEpoch, MonotonicMs, Offset};
+use kalda_model::{CollectTree as _, LeaderEpoch, MonotonicMs, Offset};
 use kalda_net::task::spawn_local;
 use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::{AppendRefused, Appending, Deferred, Gathered, VerificationGuard};
@@ -226,7 +226,7 @@ fn log_ends(tier: &Tier, batches: &mut Vec<Waiting>) -> BTreeMap<PartitionKey, E
         tier.diskless.queue.lock().bytes -= batch.weight();
         batch.request.complete(|_, _| Err(batch.gathered.refuse(ErrorCode::KafkaStorageError)));
     }
-    ends.into_iter().filter_map(|(key, end)| Some((key, end?))).collect()
+    ends.into_iter().filter_map(|(key, end)| Some((key, end?))).collect_tree()
 }
 
 /// Where each of the `new` batches will be in its log, after those of the `earlier` uploads.
