@@ -141,7 +141,12 @@ impl BrokerRegistration {
     /// What its release can do.
     #[must_use]
     pub fn level(&self) -> Level {
-        Level::of(&self.features)
+        let level = Level::of(&self.features);
+        // An operator may upgrade the controllers while brokers of 0.1 still run. The controllers must not rely on them.
+        if level == Level::RELEASE_0_2 && !self.fenced && is_unsupported_release(&self.features) {
+            return Level::KAFKA;
+        }
+        level
     }
 
     /// For how many replicas it has memory. Apache Kafka does not say.
@@ -178,7 +183,7 @@ fn highest(features: &[SupportedFeature], name: &str) -> Option<i16> {
 mod tests {
     use std::sync::Arc;
 
-    use kalda_protocol::stored::metadata::{BrokerFeature, RegisterBrokerRecord};
+    use kalda_protocol::stored::metadata::RegisterBrokerRecord;
 
     use super::*;
 
@@ -190,25 +195,29 @@ mod tests {
         parts.concat().into_iter().map(feature).collect()
     }
 
+    fn broker(id: i32, own: &[FeatureRange], fenced: bool) -> (BrokerId, Arc<BrokerRegistration>) {
+        let record = RegisterBrokerRecord { broker_id: id, fenced, ..Default::default() };
+        let features = features(&[&KAFKA_4_4, own]);
+        (
+            BrokerId(id),
+            Arc::new(BrokerRegistration { features, ..BrokerRegistration::from(&record) }),
+        )
+    }
+
     #[test]
     fn a_running_broker_of_kafka_counts_for_all_nodes() {
-        let broker = |(broker_id, name, fenced): (i32, &str, bool)| {
-            let feature = BrokerFeature {
-                name: name.to_owned(),
-                max_supported_version: 1,
-                ..Default::default()
-            };
-            let features = vec![feature];
-            let record = RegisterBrokerRecord { broker_id, features, fenced, ..Default::default() };
-            (BrokerId(broker_id), Arc::new(BrokerRegistration::from(&record)))
-        };
         for (is_fenced, expected) in [(false, [false; 3]), (true, [true, false, false])] {
-            let brokers = [(1, KALDA_VERSION, false), (2, "share.version", is_fenced)].map(broker);
+            let brokers = [broker(1, &BROKER_RELEASE, false), broker(2, &[], is_fenced)];
             let image = Image { brokers: Arc::new(brokers.into()), ..Image::default() };
             assert_eq!([1, 2, 3].map(|id| image.is_kalda_among_kalda(BrokerId(id))), expected);
             assert_eq!(image.broker_below(Level::RELEASE_0_2), Some(BrokerId(2)));
-            assert_eq!(image.broker_below(Level::RELEASE_0_3), Some(BrokerId(1)));
         }
+    }
+
+    #[test]
+    fn a_broker_of_0_1_has_a_level_only_while_it_is_fenced() {
+        let level = |is_fenced| broker(1, &[(KALDA_VERSION, 0, 1)], is_fenced).1.level();
+        assert_eq!([level(false), level(true)], [Level::KAFKA, Level::RELEASE_0_2]);
     }
 
     #[test]
