@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [formatted linters advisories tests tests_as_root fuzzing, seeds, volumes, conformance, long_runs]
+        steps: [formatted linters clippy advisories tests tests_as_root fuzzing, seeds, volumes, conformance, long_runs]
     steps:
       - uses: actions/checkout@v7
         with:

@@ -45,8 +45,9 @@ class Shell:
 
 
 def comparable(printed: str) -> str:
-    """The ACLs of one resource come in the order of their random ids. `topic list` has gained columns at its end."""
+    """The ACLs of one resource come in the order of their random ids."""
     text = re.sub(r"(\t\(principal=.*\n)+", lambda it: "".join(sorted(it[0].splitlines(keepends=True))), printed)
+    # The sizes and the times of the last writes in `topic list`.
     text = re.sub(r',"size":\w+,"lastWrite":[^}]*', "", text)
     if re.match(r"TOPIC *\tPARTITIONS\tREPLICAS", text):
         text = "\n".join("\t".join(line.split("\t")[:3]) for line in text.splitlines())
