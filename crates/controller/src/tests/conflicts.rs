@@ -115,6 +115,7 @@ fn a_table_needs_a_free_name_and_a_store_on_every_broker() {
     assert!(set(&mut cluster, "s", "iceberg.table", "../t").unwrap().contains("sales.orders"));
     assert_eq!(set(&mut cluster, "s", "iceberg.table", "kalda.t"), None);
     assert!(set(&mut cluster, "s", "iceberg.mode", "text").unwrap().contains("table kalda.t."));
+    cluster.own_features = BROKER_RELEASE.into();
     let request = cluster.registration(2, Shutdown::Clean);
     cluster.register(&request);
     assert!(
