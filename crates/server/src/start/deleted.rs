@@ -16,20 +16,22 @@ use kalda_partitions::{Claim, DiskPlan, TopicSettings};
 use kalda_protocol::ErrorCode;
 use kalda_storage::checkpoint::read_partition_metadata;
 use kalda_storage::{Log, OpenOptions, PARTITION_METADATA, StorageError};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::hosting::open_stray;
 use super::metadata_publisher::{OpenedLog, host, report_directory};
 use crate::node::checkpoints;
 use crate::node::in_order::in_order;
 use crate::node::opened::OpenedDirectory;
+use crate::node::pauses::Pauses;
 use crate::replicas::housekeeping::remove_directory;
 use crate::replicas::kept::Kept;
 use crate::replicas::space;
 use crate::requests::broker::Broker;
 
-/// The metadata of all other partitions waits that long for a slow disk. A log that is still being flushed is not kept.
-const FLUSH_WAIT: Duration = Duration::from_secs(5);
+/// The first and the longest pause between two looks at logs that are being flushed.
+const FLUSH_PAUSE: Duration = Duration::from_millis(2);
+const FLUSH_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Each log takes several syncs, so this many threads keep the logs of a large topic.
 const THREADS_MAX: usize = 16;
@@ -74,20 +76,21 @@ pub(super) async fn keep_all(broker: &Arc<Broker>, image: &Image, changes: &Chan
         .collect_tree()
 }
 
-/// Ends the service of the logs, and waits until they can be closed.
+/// Ends the service of the logs, and waits until they can be closed. The metadata of all other partitions waits too,
+/// because a new topic may need the name. A deadline would cost a slow disk the records that an undelete promises.
 async fn await_flushes(broker: &Broker, mut flushing: Vec<Arc<HostedPartition>>) {
-    let deadline = Instant::now() + FLUSH_WAIT;
-    while !flushing.is_empty() && Instant::now() < deadline {
+    let mut pauses = Pauses::new(FLUSH_PAUSE, FLUSH_PAUSE_MAX);
+    while !flushing.is_empty() {
         let retire = move || {
             flushing
                 .iter()
                 .for_each(|partition| partition.retire(ErrorCode::UnknownTopicOrPartition));
-            flushing.retain(|partition| partition.is_flushing());
+            flushing.retain(|it| it.is_flushing() && !it.directory().storage.is_offline());
             flushing
         };
         flushing = broker.node.on_disk("kalda-publish", retire).await;
         if !flushing.is_empty() {
-            sleep(Duration::from_millis(2)).await;
+            sleep(pauses.next()).await;
         }
     }
 }
@@ -102,12 +105,13 @@ fn keep(broker: &Broker, image: &Image, partition: &Arc<HostedPartition>) -> boo
         return false;
     }
     let name = TopicPartition::new(Arc::clone(&partition.topic), partition.index);
-    let Ok(Some(closed)) = partition.close_for_rename() else { return false };
+    let warn = |error: &StorageError| tracing::warn!("the deleted {name} is not kept: {error}");
+    let Ok(Some(closed)) = partition.close_for_rename().inspect_err(warn) else { return false };
     partition.retire(ErrorCode::UnknownTopicOrPartition);
     directory.remove(partition);
     directory.note_outdated_names();
     let kept = broker.replicas.kept.add((image, partition.topic_id), &directory, &name, closed);
-    kept.inspect_err(|error| tracing::warn!("the deleted {name} is not kept: {error}")).is_ok()
+    kept.inspect_err(warn).is_ok()
 }
 
 /// Finds the kept logs of a directory, and keeps or removes those whose topics were deleted while the broker was down.

@@ -1,4 +1,4 @@
-//! Appends to logs whose pages the kernel has evicted, and fetches from them.
+//! Appends to logs whose pages the kernel has evicted, and fetches from them. The same disk can delay a sync.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,6 +12,7 @@ use kalda_env::blocking::Context;
 use kalda_env::disk::{Entry, Space};
 use kalda_env::{Disk, DiskFile, FsDisk, OpenMode};
 use kalda_protocol::ErrorCode;
+use kalda_protocol::messages::delete_topics::DeleteTopicsRequest;
 use kalda_protocol::messages::elect_leaders::ElectLeadersRequest;
 use kalda_protocol::messages::fetch::FetchRequest;
 use kalda_protocol::messages::produce::ProduceRequest;
@@ -124,6 +125,24 @@ fn a_fetch_stops_waiting_for_a_page_when_another_broker_leads() {
     page.arrival.notify_all();
 }
 
+#[test]
+fn a_deleted_log_is_kept_however_long_its_last_flush_takes() {
+    let (cluster, pages) = with_evicted_log(&[1], Duration::ZERO);
+    *pages[0].next_sync_time.lock() = Some(Duration::from_secs(6));
+    let mut producer = cluster.client(0);
+    // The journal takes only small batches.
+    producer.send(9, &produce_request("t", 0, -1, batch([vec![0; 1_000_000]]))).unwrap();
+    await_some("the sync", || pages[0].next_sync_time.lock().is_none().then_some(()));
+    let topic_names = vec!["t".to_owned()];
+    let deletion = DeleteTopicsRequest { topic_names, timeout_ms: 20_000, ..Default::default() };
+    assert_eq!(cluster.client(0).call(5, &deletion).responses[0].error_code, 0);
+    let log_directory = pages[0].path.ancestors().nth(2).unwrap();
+    await_some("the kept log", || {
+        let mut all = std::fs::read_dir(log_directory).unwrap().flatten();
+        all.find(|entry| entry.path().join("kalda-deleted").exists())
+    });
+}
+
 /// Returns the page that is being read.
 fn elect_another_during_a_read<'a>(cluster: &Cluster, pages: &'a [Arc<Page>]) -> &'a Page {
     let is_read = |page: &&Arc<Page>| *page.state.lock() == State::Reading;
@@ -163,6 +182,8 @@ struct Page {
     arrival: Condvar,
     /// How often the segment of `unprobed-0` was probed.
     other_probes: Arc<AtomicU32>,
+    /// How long the next sync of the segment takes.
+    next_sync_time: Mutex<Option<Duration>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -278,6 +299,11 @@ impl DiskFile for Segment {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        let mut sync_time = self.page.next_sync_time.lock();
+        if let Some(time) = sync_time.take() {
+            self.page.arrival.wait_for(&mut sync_time, time);
+        }
+        drop(sync_time);
         self.file.sync_data()
     }
 
