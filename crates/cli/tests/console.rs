@@ -244,6 +244,14 @@ async fn a_dead_letter_is_sent_again_as_the_record_that_has_failed() {
         404,
         "0:8 is not a committed record of t",
     );
+    let mut of_other_topic = about("1").to_vec();
+    of_other_topic.push(("__dlq.errors.topic.id".to_owned(), "aq9Z4aRlSO6pw6FcMumZdA"));
+    console.post("topics/dlq/records", json!({ "headers": of_other_topic })).await.unwrap();
+    assert_refused(
+        resend(json!([[0, 3]])).await,
+        409,
+        "another topic seems to have taken that name",
+    );
     resend(json!([[0, 0], [0, 1]])).await.unwrap();
     let copies = console.tool("consume t -e -o 2 -f %k,%s,%h;");
     assert_eq!(copies, "k,b,kalda.origin=t:0:1;,copy,kalda.origin=t:0:7;");

@@ -6,13 +6,15 @@ use std::net::TcpListener;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use kalda_client::Acknowledge;
 use kalda_client::admin::{ConfigResource, ResourceType};
+use kalda_client::{Acknowledge, Record};
 use serde_json::Value;
 
 use crate::nouns::Shell;
 
 const LONG: Duration = Duration::from_secs(60);
+const ONE_STATE_PARTITION: &[(&str, &str)] =
+    &[("share.coordinator.state.topic.num.partitions", "1")];
 
 /// A new worker gets so many records. Returns their values and deliveries.
 async fn work(
@@ -194,4 +196,57 @@ async fn a_record_is_posted_with_one_id_until_the_receiver_accepts_it() {
     );
     shell.shows("group describe jobs --json", r#""lag":0"#);
     assert_eq!(failed(&shell, "jobs"), [""; 0]);
+}
+
+/// Rejects one job of the topic `jobs`, and waits for its dead letter.
+async fn fail_into_dead_letter(shell: &Shell, job: Record, settings: &str) {
+    shell.ok("topic create dlq.jobs -c errors.deadletterqueue.group.enable=true");
+    shell.ok(&format!("queue create jobs -c errors.deadletterqueue.topic.name=dlq.jobs{settings}"));
+    let producer = shell.broker.client().build().unwrap().producer().unwrap();
+    producer.send(job).await.unwrap().await.unwrap();
+    work(shell, "jobs", 1, |_| Acknowledge::Reject).await;
+    shell.ok("consume dlq.jobs -c 1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_producer_cannot_choose_where_its_dead_letter_is_sent() {
+    let shell = Shell::start(ONE_STATE_PARTITION).await;
+    shell.ok("topic create payments");
+    let job = Record::to("jobs")
+        .value("refund")
+        .header("__dlq.errors.topic", Some("payments".into()))
+        .header("trace", Some("7".into()));
+    fail_into_dead_letter(&shell, job, " -c errors.deadletterqueue.copy.record.enable=true").await;
+    let headers = shell.ok("consume dlq.jobs -e -f %h");
+    assert!(headers.contains("trace=7") && !headers.contains("payments"), "{headers}");
+    // Release 0.2 has stored such letters.
+    let stored = [("topic", "jobs"), ("partition", "0"), ("offset", "0"), ("message", "rejected")];
+    let headers = stored.into_iter().chain([("topic", "payments")]);
+    let headers =
+        String::from_iter(headers.map(|it| format!(" -H __dlq.errors.{}={}", it.0, it.1)));
+    assert_eq!(shell.call(&format!("produce dlq.jobs{headers}"), "old\n").0, 0);
+    shell.shows("topic redrive dlq.jobs", "2 records were sent back");
+    assert_eq!(shell.ok("consume jobs -e"), "refund\nrefund\nold");
+    assert_eq!(shell.ok("consume payments -e"), "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fast_clock_of_the_producer_does_not_stop_a_redrive() {
+    let shell = Shell::start(ONE_STATE_PARTITION).await;
+    let now_ms = kalda_client::Environment::default().clock.wall_ms().0;
+    let job = Record::to("jobs").value("early").timestamp(now_ms + 300_000);
+    fail_into_dead_letter(&shell, job, "").await;
+    shell.shows("topic redrive dlq.jobs", "1 records were sent back");
+    assert_eq!(shell.ok("consume jobs -e"), "early\nearly");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redrive_sends_no_record_of_a_topic_that_has_taken_the_name() {
+    let shell = Shell::start(ONE_STATE_PARTITION).await;
+    fail_into_dead_letter(&shell, Record::to("jobs").value("anna"), "").await;
+    shell.ok("topic delete jobs");
+    shell.ok("topic create jobs");
+    assert_eq!(shell.call("produce jobs", "bob\n").0, 0);
+    shell.refuses("topic redrive dlq.jobs", "another topic seems to have taken that name");
+    assert_eq!(shell.ok("consume jobs -e"), "bob");
 }

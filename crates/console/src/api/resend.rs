@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kalda_client::{ConsumedRecord, TopicPartition};
-use kalda_inspect::dead_letter::{ABOUT, Origin};
+use kalda_inspect::dead_letter::{self, ABOUT, Origin};
 use kalda_inspect::reader::{self, End, ReadError, Reader, Selection, Start};
 use kalda_inspect::resend::Edits;
 use kalda_inspect::schemas::{Encoded, Side};
@@ -96,15 +96,26 @@ async fn revive(
         lacking.entry(origin.topic).or_default().insert((origin.partition, origin.offset));
     }
     let mut originals = BTreeMap::new();
+    let mut present_ids = BTreeMap::new();
     for (topic, wanted) in &lacking {
         let found = read(call, topic, wanted).await?.into_iter();
         originals.extend(found.map(|record| ((record.partition.clone(), record.offset), record)));
+        present_ids.insert(topic, dead_letter::present_id(&call.admin(), topic).await?);
     }
     for record in &mut records {
         let Some(origin) = origin(record) else { continue };
-        let place = (TopicPartition::new(origin.topic, origin.partition), Offset(origin.offset));
-        if let Some(original) = originals.get(&place) {
-            original.clone_into(record);
+        let partition = TopicPartition::new(origin.topic.as_str(), origin.partition);
+        let place = (partition, Offset(origin.offset));
+        if !origin.has_copy
+            && let Some(found) = originals.get(&place)
+        {
+            if !origin.is_original(record, found, present_ids[&origin.topic]) {
+                return Err(Failure::conflict(format!(
+                    "the record {} of {} may not be the one that has failed, because another topic seems to have taken that name; nothing was sent",
+                    place.1, place.0
+                )));
+            }
+            found.clone_into(record);
         }
         record.headers.retain(|(name, _)| !name.starts_with(ABOUT.as_bytes()));
         (record.partition, record.offset) = place;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kalda_coordinator::share::partition::DeadLetters;
 use kalda_filter::Filter;
+use kalda_inspect::dead_letter::ABOUT;
 use kalda_metadata::config::broker_key;
 use kalda_metadata::{ConfigResource, Image, TopicImage};
 use kalda_model::{BrokerId, Offset, validate_topic_name};
@@ -229,6 +230,7 @@ async fn batch(
             let (key, value) = (original.key, original.value);
             let about = [
                 ("__dlq.errors.topic", partition.hosted().topic.to_string()),
+                ("__dlq.errors.topic.id", partition.hosted().topic_id.to_string()),
                 ("__dlq.errors.partition", partition.key().partition.to_string()),
                 ("__dlq.errors.offset", offset.to_string()),
                 ("__dlq.errors.group", partition.key().group.clone()),
@@ -236,7 +238,9 @@ async fn batch(
                 ("__dlq.errors.message", message.to_owned()),
             ];
             let about = about.iter().map(|(key, value)| (*key, Some(value.as_bytes())));
-            let own = original.headers.iter().map(|(key, value)| (&**key, value.as_deref()));
+            // Most clients read the last header of a name, so a producer could choose where its record is sent back.
+            let own = original.headers.iter().filter(|(key, _)| !key.starts_with(ABOUT));
+            let own = own.map(|(key, value)| (&**key, value.as_deref()));
             let headers = about.chain(own).map(|(key, value)| NewHeader { key, value });
             let headers: Vec<NewHeader<'_>> = headers.collect();
             batch.append(now_ms.0, key.as_deref(), value.as_deref(), &headers);

@@ -15,7 +15,7 @@ use kalda_client::{
     Acknowledge, Client, ConsumedRecord, ErrorCode, ListedOffset, OffsetSpec, Producer, Properties,
     Record, ShareConsumer, SharedRecord,
 };
-use kalda_inspect::dead_letter::{ABOUT, Origin};
+use kalda_inspect::dead_letter::{self, ABOUT, Origin};
 use kalda_inspect::queue::SKIPPED_MAX;
 use kalda_inspect::reader::{End, Gap, ReadError, Reader, Selection, Start, Step};
 use kalda_model::{TopicPartition, Tree as _};
@@ -31,8 +31,6 @@ use crate::reading;
 const POLL_WAIT: Duration = Duration::from_secs(1);
 /// Longer than the locks of an interrupted run last.
 const STALL_MAX: Duration = Duration::from_secs(90);
-/// How far the clock of a producer may be ahead of that of the broker which writes the letter.
-const SKEW_MS_MAX: i64 = 60_000;
 
 #[derive(Default)]
 struct Counts {
@@ -132,24 +130,32 @@ async fn send_back(
 ) -> Outcome {
     let origins = Vec::from_iter(letters.iter().map(|letter| Origin::of(&letter.record)));
     let originals = originals(client, origins.iter().map_while(Option::as_ref)).await?;
+    let mut present_ids = BTreeMap::new();
+    for topic in BTreeSet::of(originals.keys().map(|(at, _)| &*at.topic)) {
+        present_ids.insert(topic, dead_letter::present_id(&client.admin(), topic).await?);
+    }
     let mut deliveries = Vec::new();
     let sending = async {
         for (SharedRecord { record: letter, .. }, origin) in letters.iter().zip(origins) {
-            let Some(Origin { topic, partition, offset, has_copy }) = origin else {
+            let Some(origin) = origin else {
                 let (at, offset) = (&letter.partition, letter.offset);
                 return Err(Failure::usage(format!(
                     "The record {offset} of {at} is not a dead letter"
                 )));
             };
-            let to = TopicPartition::new(topic, partition);
-            let original = || originals.get(&(to.clone(), offset));
-            match has_copy.then_some(letter).or_else(original) {
-                // A letter has no topic id, but it cannot be older than its record.
-                Some(other) if other.timestamp.saturating_sub(letter.timestamp) > SKEW_MS_MAX => {
-                    let (at, own) = (&letter.partition, letter.offset);
+            let to = TopicPartition::new(origin.topic.as_str(), origin.partition);
+            let present_id = present_ids.get(&*to.topic).copied().flatten();
+            let original = || originals.get(&(to.clone(), origin.offset));
+            match origin.has_copy.then_some(letter).or_else(original) {
+                Some(found)
+                    if !origin.has_copy && !origin.is_original(letter, found, present_id) =>
+                {
                     return Err(Failure::Message(format!(
-                        "The record {offset} of {to} is newer than its dead letter, so the topic may have been created again. To skip that letter, run `kalda topic erase {} --partition {} --offset {own}`.",
-                        at.topic, at.partition
+                        "The record {} of {to} may not be the one that has failed, because another topic seems to have taken that name. To skip its dead letter, run `kalda topic erase {} --partition {} --offset {}`.",
+                        origin.offset,
+                        letter.partition.topic,
+                        letter.partition.partition,
+                        letter.offset
                     )));
                 }
                 Some(content) => {
