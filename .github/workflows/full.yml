@@ -12,7 +12,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [formatted linters clippy advisories tests tests_as_root fuzzing, seeds, volumes, conformance, long_runs]
+        steps:
+          - formatted linters clippy advisories tests tests_as_root fuzzing
+          - seeds
+          - volumes
+          - clients clients_in_cluster production
+          - kafka_tests kubernetes
+          - conformance
+          - soak silence slowness
     steps:
       - uses: actions/checkout@v7
         with:

@@ -20,6 +20,6 @@ def test_frozen_leader(client: Client, settings: str, cache: Cache, binary: str,
 
 @pytest.mark.full
 @pytest.mark.alone
-@pytest.mark.minutes(60)
+@pytest.mark.minutes(50)
 def test_rough_surroundings(minutes: float, binary: str, directory: pathlib.Path) -> None:
     rough.check(binary, directory, minutes, BURNERS)

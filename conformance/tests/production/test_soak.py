@@ -1,4 +1,4 @@
-"""A year of operation in an hour. Whatever expires does so many times, and nothing may keep growing."""
+"""A year of operation in under an hour. Whatever expires does so many times, and nothing may keep growing."""
 import dataclasses
 import os
 import pathlib
@@ -44,7 +44,7 @@ class Usage:
 
 @pytest.mark.full
 @pytest.mark.alone
-@pytest.mark.minutes(60)
+@pytest.mark.minutes(50)
 def test_a_year(minutes: float, site: Site) -> None:
     production = Production(site, "production", [*SETTINGS, f"backup.url={site.url('backups')}"])
     application = Application(production)
