@@ -8,6 +8,7 @@ use kalda_extensions::settings::{
     DELETION_PROTECTION, ERASE_ORDERS, TOPIC_RULE, is_of_backup_or_mirror, is_topic_state,
 };
 use kalda_extensions::state::store;
+use kalda_metadata::Notes;
 use kalda_metadata::client_metrics::read_patterns;
 use kalda_metadata::config::{
     ConfigKey, ConfigType, MIN_INSYNC_REPLICAS, broker_key, check_group_bounds, client_metrics_key,
@@ -121,15 +122,12 @@ impl Controller<'_> {
 
     /// A broker notes the id of the object store. With APPEND, the first id stays.
     fn store_note(&self, asked: &AlterConfigsResource) -> Option<(Changes, ConfigResource)> {
-        let resource = ConfigResource::broker(BrokerId::NONE);
-        let [config] = &asked.configs[..] else { return None };
-        let is_note = asked.resource_type == resource.kind as i8
-            && asked.resource_name == *resource.name
-            && config.name == store::NOTE;
-        let id = config.value.as_deref().filter(|id| is_note && id.parse::<Uuid>().is_ok())?;
+        let id = sent_note(asked, Notes::General, store::NOTE)
+            .filter(|id| id.parse::<Uuid>().is_ok())?;
+        let config = &asked.configs[0];
         let is_set = config.config_operation == op::SET || self.image.store_id().is_none();
         let change = is_set.then(|| (config.name.clone(), Some(id.to_owned())));
-        Some((change.into_iter().collect_tree(), resource))
+        Some((change.into_iter().collect_tree(), Notes::General.resource()))
     }
 
     fn resource(&self, kind: i8, name: &str, first: bool) -> Result<ConfigResource, Refusal> {
@@ -362,7 +360,7 @@ impl Controller<'_> {
             if !remembered.is_empty() {
                 records.extend(self.purge_earlier(&resource.name));
             }
-            records.extend(self.records_of(&ConfigResource::ledger(), remembered));
+            records.extend(self.records_of(&Notes::Erasures.resource(), remembered));
         }
         records.extend(changes.into_iter().map(|(name, value)| {
             MetadataRecord::Config(ConfigRecord {
@@ -527,4 +525,17 @@ fn unknown(resource: &ConfigResource, name: &str) -> Refusal {
         ResourceType::Group => "group",
     };
     Refusal::new(ErrorCode::InvalidConfig, format!("Unknown {kind} config name: {name}"))
+}
+
+/// The value of a request with which a broker sends one note.
+pub(crate) fn sent_note<'a>(
+    asked: &'a AlterConfigsResource,
+    set: Notes,
+    name: &str,
+) -> Option<&'a str> {
+    let [config] = &asked.configs[..] else { return None };
+    if Notes::named(asked.resource_type, &asked.resource_name) != Some(set) || config.name != name {
+        return None;
+    }
+    config.value.as_deref()
 }

@@ -184,12 +184,17 @@ impl Controller<'_> {
                 .map_err(|invalid| Refusal::new(ErrorCode::InvalidConfig, invalid.to_string()))?;
             settings.insert(config.name.clone(), value.clone());
         }
-        self.check_protection(&topic.name, None, &settings)?;
-        self.check_tiering(None, &settings)?;
-        self.check_conflicts(&topic.name, None, &settings)?;
-        self.check_diskless(&topic.name, None, &settings)?;
-        self.check_table(&topic.name, None, &settings)?;
+        self.admit_settings(&topic.name, &settings)?;
         Ok(settings)
+    }
+
+    /// The checks of the settings with which a topic begins, whether it is new or undeleted.
+    pub(crate) fn admit_settings(&self, name: &str, settings: &Settings) -> Result<(), Refusal> {
+        self.check_protection(name, None, settings)?;
+        self.check_tiering(None, settings)?;
+        self.check_conflicts(name, None, settings)?;
+        self.check_diskless(name, None, settings)?;
+        self.check_table(name, None, settings)
     }
 
     fn automatic_replicas(

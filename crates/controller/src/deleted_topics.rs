@@ -3,11 +3,10 @@
 
 use kalda_extensions::settings::{Class, STORED_NAME};
 use kalda_extensions::state::deleted::text;
+use kalda_metadata::Notes;
 use kalda_metadata::deleted::{self, Head, Partition, Purged};
 use kalda_metadata::shrink::{PAUSED, STAGING_PREFIX};
-use kalda_metadata::{
-    ConfigMap, ConfigResource, Level, PartitionRegistration, TopicImage, VIEW_SOURCE,
-};
+use kalda_metadata::{ConfigMap, Level, PartitionRegistration, TopicImage, VIEW_SOURCE};
 use kalda_model::{BrokerId, CollectTree as _, LeaderEpoch, PartitionEpoch, TopicId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::CreatableTopic;
@@ -222,7 +221,8 @@ impl Controller<'_> {
                 "the source of this view has other partitions now; create the view again",
             ));
         }
-        self.check_table(name, None, &settings)?;
+        self.admit_settings(name, &settings)?;
+        // The one exception: under its own name, a topic comes back even if a rule for topics has changed since.
         if name != head.name {
             Policy::of(self).admit(
                 name,
@@ -297,7 +297,7 @@ impl Controller<'_> {
     }
 
     fn note_records(&self, changes: Changes) -> Vec<MetadataRecord> {
-        self.records_of(&ConfigResource::deleted_topics(), changes)
+        self.records_of(&Notes::Deletions.resource(), changes)
     }
 }
 

@@ -2,11 +2,12 @@
 
 use kalda_extensions::state::hold::{NOTE, StoredHold};
 use kalda_metadata::ConfigResource;
-use kalda_model::{BrokerId, WallMs};
+use kalda_metadata::Notes;
+use kalda_model::WallMs;
 use kalda_protocol::messages::incremental_alter_configs::AlterConfigsResource;
 
 use crate::Controller;
-use crate::alter_configs::Changes;
+use crate::alter_configs::{Changes, sent_note};
 
 /// Bounds what one client can add to the metadata.
 const HOLDS_PER_PRINCIPAL_MAX: usize = 200;
@@ -17,12 +18,8 @@ impl Controller<'_> {
         &self,
         asked: &AlterConfigsResource,
     ) -> Option<(Changes, ConfigResource)> {
-        let resource = ConfigResource::broker(BrokerId::NONE);
-        let [config] = &asked.configs[..] else { return None };
-        let is_note = asked.resource_type == resource.kind as i8
-            && asked.resource_name == *resource.name
-            && config.name == NOTE;
-        let new = StoredHold::parse(NOTE, config.value.as_deref().filter(|_| is_note)?)?;
+        let resource = Notes::General.resource();
+        let new = StoredHold::parse(NOTE, sent_note(asked, Notes::General, NOTE)?)?;
         let (name, text, mut changes) = (new.name(), new.text(), Changes::new());
         let is_known = self.image.configs.value(&resource, &name).is_some();
         if new.hold.offsets.is_empty() {

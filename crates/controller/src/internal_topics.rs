@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_metadata::Notes;
 use kalda_metadata::config::{MIN_INSYNC_REPLICAS, broker_key};
 use kalda_metadata::{ConfigResource, PartitionRegistration, TopicImage};
 use kalda_model::{BrokerId, TopicId};
@@ -33,14 +34,18 @@ impl Controller<'_> {
 
     /// The note that an operator has chosen the number of replicas, if the topic is internal.
     pub(crate) fn note_chosen_replicas(&self, name: &str, id: TopicId) -> Option<MetadataRecord> {
-        self.is_internal(name).then(|| setting(&notes(), format!("{CHOSEN}{name}"), id.to_string()))
+        self.is_internal(name)
+            .then(|| setting(&Notes::General.resource(), format!("{CHOSEN}{name}"), id.to_string()))
     }
 
     /// The records that add one replica to the partitions with the fewest. There are none until the last step is
     /// complete and all replicas are in sync.
     pub(crate) fn grow_internal_topic(&self, wanted: &WantedReplicas) -> Vec<MetadataRecord> {
         let Some(topic) = self.image.topics.by_name(&wanted.topic) else { return Vec::new() };
-        let chosen = self.image.configs.value(&notes(), &format!("{CHOSEN}{}", topic.name));
+        let chosen = self
+            .image
+            .configs
+            .value(&Notes::General.resource(), &format!("{CHOSEN}{}", topic.name));
         let is_whole = |partition: &PartitionRegistration| {
             !partition.is_reassigning() && partition.isr.len() == partition.replicas.len()
         };
@@ -94,11 +99,6 @@ impl Controller<'_> {
         }
         Some(records)
     }
-}
-
-/// No node has this id, so Apache Kafka and earlier releases apply none of its settings.
-pub(crate) fn notes() -> ConfigResource {
-    ConfigResource::broker(BrokerId::NONE)
 }
 
 pub(crate) fn setting(resource: &ConfigResource, name: String, value: String) -> MetadataRecord {

@@ -3,11 +3,12 @@
 use kalda_extensions::state::erasure::Order;
 use kalda_extensions::state::ledger::{self, BYTES_MAX, FORGOTTEN, WITHDRAWAL};
 use kalda_metadata::ConfigResource;
+use kalda_metadata::Notes;
 use kalda_model::CollectTree as _;
 use kalda_protocol::messages::incremental_alter_configs::AlterConfigsResource;
 
 use crate::Controller;
-use crate::alter_configs::Changes;
+use crate::alter_configs::{Changes, sent_note};
 
 impl Controller<'_> {
     /// The changes of the ledger for a topic whose setting goes from the orders `before` to `after`.
@@ -29,8 +30,9 @@ impl Controller<'_> {
         }
         let size = |(name, text): (&String, &String)| name.len() + text.len();
         let added = changes.iter().filter_map(|(name, text)| Some((name, text.as_ref()?)));
-        let mut bytes: usize = self.image.ledger().iter().chain(added).map(size).sum();
-        for note @ (name, text) in self.image.ledger() {
+        let mut bytes: usize =
+            self.image.notes(Notes::Erasures).iter().chain(added).map(size).sum();
+        for note @ (name, text) in self.image.notes(Notes::Erasures) {
             let Some(oldest) = Order::parse(text).filter(|_| bytes > BYTES_MAX) else { break };
             bytes -= size(note);
             changes.insert(name.clone(), None);
@@ -44,12 +46,8 @@ impl Controller<'_> {
         &self,
         asked: &AlterConfigsResource,
     ) -> Option<(Changes, ConfigResource)> {
-        let resource = ConfigResource::ledger();
-        let [config] = &asked.configs[..] else { return None };
-        let is_note = asked.resource_type == resource.kind as i8
-            && asked.resource_name == *resource.name
-            && config.name == WITHDRAWAL;
-        let id = config.value.as_deref().filter(|_| is_note)?.parse().ok()?;
+        let resource = Notes::Erasures.resource();
+        let id = sent_note(asked, Notes::Erasures, WITHDRAWAL)?.parse().ok()?;
         let removal = self.image.remembered_erasure(id).map(|(_, name)| (name.to_owned(), None));
         Some((removal.into_iter().collect_tree(), resource))
     }

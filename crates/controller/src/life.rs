@@ -1,8 +1,9 @@
 //! Creates the life of the cluster, and adds a term to it for each active controller.
 
 use kalda_extensions::state::life::{Life, NOTE};
-use kalda_metadata::{ConfigResource, ResourceType};
-use kalda_model::{BrokerId, Offset};
+use kalda_metadata::Notes;
+use kalda_metadata::ResourceType;
+use kalda_model::Offset;
 use kalda_protocol::stored::metadata::{ConfigRecord, MetadataRecord};
 
 use crate::Controller;
@@ -12,7 +13,7 @@ impl Controller<'_> {
     /// release has written the note in a form that this one cannot read: a new life would disown every store.
     #[must_use]
     pub fn begin_term(&self, end: Offset) -> Option<MetadataRecord> {
-        let resource = ConfigResource::broker(BrokerId::NONE);
+        let resource = Notes::General.resource();
         let mut life = match self.image.configs.value(&resource, NOTE) {
             Some(note) => Life::parse(note)?,
             None => Life::new(self.random_id().to_string(), !self.image.features.is_empty()),

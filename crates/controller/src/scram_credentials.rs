@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use kalda_metadata::Notes;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
@@ -14,7 +15,7 @@ use kalda_security::sasl::ScramMechanism;
 use kalda_security::sasl::scram::{HashedUser, ScramCredential, check_iterations};
 
 use crate::delegation_tokens::removal;
-use crate::internal_topics::{notes, setting};
+use crate::internal_topics::setting;
 use crate::{Controller, Decision, Refusal};
 
 /// The setting with a user that a new cluster begins with.
@@ -85,11 +86,11 @@ impl Controller<'_> {
         };
         let salt: String = credential.salt.iter().map(|byte| format!("{byte:02x}")).collect();
         let note = format!("{INITIAL_USER}.{salt}");
-        if self.image.configs.value(&notes(), &note).is_some() {
+        if self.image.configs.value(&Notes::General.resource(), &note).is_some() {
             return Vec::new();
         }
         let user = MetadataRecord::UserScramCredential(credential.to_record(&name, mechanism));
-        vec![user, setting(&notes(), note, name)]
+        vec![user, setting(&Notes::General.resource(), note, name)]
     }
 
     /// Ends the delegation tokens of a user who has no password left after `changes`. They would still log in as the user.

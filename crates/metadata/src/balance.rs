@@ -3,10 +3,11 @@
 //! The notes are stored as settings of broker -1. No node has this id, so clients cannot read or change
 //! them, and Apache Kafka and earlier releases apply none of them.
 
-use kalda_model::{BrokerId, TopicId};
+use kalda_model::TopicId;
 use kalda_protocol::stored::metadata::{ConfigRecord, MetadataRecord};
 
-use crate::{ConfigResource, Image, ResourceType};
+use crate::Notes;
+use crate::{Image, ResourceType};
 
 /// The subject of a note.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -20,18 +21,12 @@ pub enum BalanceNote {
 }
 
 impl BalanceNote {
-    /// The resource that has the notes.
-    #[must_use]
-    pub fn resource() -> ConfigResource {
-        ConfigResource::broker(BrokerId::NONE)
-    }
-
     /// The record that writes the note, or removes it with `None`.
     #[must_use]
     pub fn record(self, value: Option<String>) -> MetadataRecord {
         MetadataRecord::Config(ConfigRecord {
             resource_type: ResourceType::Broker as i8,
-            resource_name: Self::resource().name.to_string(),
+            resource_name: Notes::General.resource().name.to_string(),
             name: self.name(),
             value,
         })
@@ -63,12 +58,13 @@ impl Image {
     /// The value of a note of the balancer.
     #[must_use]
     pub fn balance_note(&self, note: BalanceNote) -> Option<&str> {
-        self.configs.value(&BalanceNote::resource(), &note.name())
+        self.configs.value(&Notes::General.resource(), &note.name())
     }
 
     /// All notes that this release understands, with their values.
     pub fn balance_notes(&self) -> impl Iterator<Item = (BalanceNote, &str)> {
-        let notes = self.configs.of(&BalanceNote::resource()).into_iter().flat_map(|it| it.iter());
+        let notes =
+            self.configs.of(&Notes::General.resource()).into_iter().flat_map(|it| it.iter());
         notes.filter_map(|(name, value)| Some((BalanceNote::parse(name)?, value.as_str())))
     }
 }

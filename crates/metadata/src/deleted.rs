@@ -5,11 +5,12 @@
 use std::sync::Arc;
 
 use kalda_extensions::settings::STORED_NAME;
-use kalda_extensions::state::deleted::{BROKER, parse, text};
 pub use kalda_extensions::state::deleted::{Head, Partition, Purged};
+use kalda_extensions::state::deleted::{parse, text};
 use kalda_model::{BrokerId, TopicId, WallMs};
 use kalda_protocol::stored::metadata::ConfigRecord;
 
+use crate::Notes;
 use crate::chunks::ChunkedMap;
 use crate::{ConfigMap, ConfigResource, Image, ResourceType, TopicImage};
 
@@ -19,14 +20,6 @@ const HEAD: &str = "topic ";
 const PURGED: &str = "purged ";
 /// So many partitions fit into a note.
 const PARTITIONS_PER_NOTE: usize = 100;
-
-impl ConfigResource {
-    /// The owner of the notes about deleted topics.
-    #[must_use]
-    pub fn deleted_topics() -> Self {
-        Self::broker(BrokerId(BROKER))
-    }
-}
 
 /// All notes of a topic.
 #[must_use]
@@ -60,7 +53,7 @@ pub fn topic_of_head(record: &ConfigRecord) -> Option<TopicId> {
 
 /// Whether this record writes or removes a note about a deleted topic.
 pub(crate) fn is_note(record: &ConfigRecord) -> bool {
-    record.resource_type == ResourceType::Broker as i8 && record.resource_name.parse() == Ok(BROKER)
+    Notes::named(record.resource_type, &record.resource_name) == Some(Notes::Deletions)
 }
 
 fn part_name(id: TopicId, number: usize) -> String {
@@ -120,7 +113,7 @@ impl DeletionNotes {
     pub(crate) fn to_records(&self) -> impl Iterator<Item = ConfigRecord> {
         self.all.iter().map(|(name, value)| ConfigRecord {
             resource_type: ResourceType::Broker as i8,
-            resource_name: BROKER.to_string(),
+            resource_name: Notes::Deletions.resource().name.to_string(),
             name: name.to_string(),
             value: Some(value.to_string()),
         })
@@ -263,7 +256,7 @@ mod tests {
         });
         MetadataRecord::Config(ConfigRecord {
             resource_type: ResourceType::Broker as i8,
-            resource_name: BROKER.to_string(),
+            resource_name: Notes::Deletions.resource().name.to_string(),
             name: format!("{HEAD}{}", Uuid(id)),
             value,
         })
@@ -304,7 +297,7 @@ mod tests {
         assert_eq!(replay(&Image::default(), &after.to_records()).0, after);
         let between = Changes::between(&before, &after);
         assert!(between.deletions.contains(&Uuid(8)));
-        assert!(between.configs.contains(&ConfigResource::deleted_topics()));
+        assert!(between.configs.contains(&Notes::Deletions.resource()));
         assert_eq!(replay(&after, &[head(7, None), head(9, None)]).0.deleted, Arc::default());
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kalda_model::{BrokerId, LeaderEpoch, Offset, TopicId};
 use kalda_protocol::stored::metadata::{ConfigRecord, MetadataRecord, PartitionChangeRecord};
 
+use crate::Notes;
 use crate::brokers::BrokerRegistration;
 use crate::configs::{ConfigResource, ResourceType};
 use crate::controllers::ControllerRegistration;
@@ -345,7 +346,7 @@ impl Changes {
         let resources = before.configs.iter().chain(after.configs.iter());
         changes.configs = resources.map(|(resource, _)| resource.clone()).collect();
         if before.deleted != after.deleted {
-            changes.configs.insert(ConfigResource::deleted_topics());
+            changes.configs.insert(Notes::Deletions.resource());
             changes.deletions = before.deleted.ids().chain(after.deleted.ids()).collect();
         }
         changes

@@ -6,9 +6,10 @@ use kalda_extensions::state::hold::{
     DURATION_MS_MAX, ERASURES, Hold, PARTITIONS_MAX, RELEASED, StoredHold, table_writer,
 };
 use kalda_extensions::tables::{MODE, Mode};
-use kalda_model::{BrokerId, WallMs};
+use kalda_model::WallMs;
 
-use crate::{ConfigResource, Image};
+use crate::Image;
+use crate::Notes;
 
 /// No copier has so many parts of its own.
 const FIRST_UNSTATED_PART: usize = 1 << 20;
@@ -16,7 +17,7 @@ const FIRST_UNSTATED_PART: usize = 1 << 20;
 impl Image {
     /// All stored holds, with those that have expired.
     pub fn holds(&self) -> impl Iterator<Item = StoredHold> {
-        let notes = self.configs.of(&ConfigResource::broker(BrokerId::NONE));
+        let notes = self.configs.of(&Notes::General.resource());
         let notes = notes.into_iter().flat_map(|notes| notes.iter());
         notes.filter_map(|(name, text)| StoredHold::parse(name, text))
     }

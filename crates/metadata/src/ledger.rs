@@ -2,36 +2,24 @@
 
 use kalda_extensions::state::hold::{ERASURES, RELEASED};
 use kalda_extensions::state::ledger::{self, Entry, Follower};
-use kalda_model::{BrokerId, WallMs};
+use kalda_model::WallMs;
 
-use crate::{ConfigMap, ConfigResource, Image};
-
-impl ConfigResource {
-    /// The owner of the notes about erasures.
-    #[must_use]
-    pub fn ledger() -> Self {
-        Self::broker(BrokerId(ledger::BROKER))
-    }
-}
+use crate::Image;
+use crate::Notes;
 
 impl Image {
-    /// The notes about erasures, the oldest first.
-    #[must_use]
-    pub fn ledger(&self) -> &ConfigMap {
-        static EMPTY: ConfigMap = ConfigMap::new();
-        self.configs.of(&ConfigResource::ledger()).map_or(&EMPTY, |notes| notes)
-    }
-
     /// The remembered erasures after a sequence, the oldest first.
     pub fn erasures_after(&self, sequence: i64) -> impl Iterator<Item = Entry> {
-        let later = self.ledger().range(ledger::name_prefix(sequence.saturating_add(1).max(0))..);
+        let later = self
+            .notes(Notes::Erasures)
+            .range(ledger::name_prefix(sequence.saturating_add(1).max(0))..);
         later.filter_map(|(name, value)| Entry::parse(name, value))
     }
 
     /// The sequence and the name of the note for the order with this id.
     #[must_use]
     pub fn remembered_erasure(&self, order_id: u64) -> Option<(i64, &str)> {
-        self.ledger().keys().rev().find_map(|name| {
+        self.notes(Notes::Erasures).keys().rev().find_map(|name| {
             let (sequence, id) = ledger::note_ids(name)?;
             (id == order_id).then_some((sequence, name.as_str()))
         })
@@ -40,7 +28,11 @@ impl Image {
     /// The sequence of the newest remembered erasure, or 0.
     #[must_use]
     pub fn last_erasure_sequence(&self) -> i64 {
-        self.ledger().keys().rev().find_map(|name| ledger::note_ids(name)).map_or(0, |ids| ids.0)
+        self.notes(Notes::Erasures)
+            .keys()
+            .rev()
+            .find_map(|name| ledger::note_ids(name))
+            .map_or(0, |ids| ids.0)
     }
 
     /// One for each mirror and topic.

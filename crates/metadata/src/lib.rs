@@ -19,6 +19,7 @@ mod ledger;
 mod life;
 pub mod liveness;
 mod loader;
+mod notes;
 mod opaque;
 mod releases;
 pub mod shrink;
@@ -34,6 +35,7 @@ pub use controllers::ControllerRegistration;
 pub use delta::{Changes, Delta, ReplayError, TopicChange};
 pub use image::Image;
 pub use loader::MetadataLoader;
+pub use notes::Notes;
 pub use releases::{
     BROKER_RELEASE, CONTROLLER_RELEASE, FeatureRange, KALDA_OBJECT_STORE, KALDA_REPLICAS_MAX,
     KALDA_TABLES, Level, REPLICAS_PER_LEVEL, is_unsupported_release,

@@ -5,16 +5,15 @@
 
 use kalda_extensions::state::life::{Life, NOTE};
 use kalda_extensions::state::store;
-use kalda_model::BrokerId;
 
-use crate::{ConfigResource, Image};
+use crate::Image;
+use crate::Notes;
 
 impl Image {
     /// The life of the cluster, up to the end of this image. `None` until a controller that creates one has been active.
     #[must_use]
     pub fn life(&self) -> Option<Life> {
-        let mut life =
-            Life::parse(self.configs.value(&ConfigResource::broker(BrokerId::NONE), NOTE)?)?;
+        let mut life = Life::parse(self.configs.value(&Notes::General.resource(), NOTE)?)?;
         life.offset = self.end_offset.0;
         Some(life)
     }
@@ -22,6 +21,6 @@ impl Image {
     /// The id in the mark of the object store that the cluster uses. `None` until a broker has marked one.
     #[must_use]
     pub fn store_id(&self) -> Option<&str> {
-        self.configs.value(&ConfigResource::broker(BrokerId::NONE), store::NOTE)
+        self.configs.value(&Notes::General.resource(), store::NOTE)
     }
 }

@@ -9,7 +9,8 @@ use std::sync::LazyLock;
 use kalda_model::{BrokerId, DirectoryId, TopicId};
 use kalda_protocol::stored::metadata::{ConfigRecord, MetadataRecord};
 
-use crate::{BalanceNote, ConfigResource, Image, PartitionRegistration};
+use crate::Notes;
+use crate::{ConfigResource, Image, PartitionRegistration};
 
 /// Followed by a topic id. The value lists the brokers.
 const LEASE: &str = "lease.";
@@ -23,7 +24,7 @@ const TOLERATED: &str = "slow.disks.tolerated";
 /// The fewest replicas that stay in an ISR. With only one, the next restart would take the partition offline.
 const IN_SYNC_MIN: usize = 2;
 
-static RESOURCE: LazyLock<ConfigResource> = LazyLock::new(BalanceNote::resource);
+static RESOURCE: LazyLock<ConfigResource> = LazyLock::new(|| Notes::General.resource());
 
 /// A log directory in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

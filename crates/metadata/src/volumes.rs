@@ -8,6 +8,7 @@ use kalda_extensions::settings::DECOMMISSIONED;
 use kalda_model::{BrokerId, DirectoryId, Offset, TopicId};
 use kalda_protocol::stored::metadata::{ConfigRecord, MetadataRecord};
 
+use crate::Notes;
 use crate::{ConfigResource, Image, ResourceType};
 
 /// The subject of a note.
@@ -25,7 +26,7 @@ impl VolumeNote {
     pub fn record(self, value: Option<String>) -> MetadataRecord {
         MetadataRecord::Config(ConfigRecord {
             resource_type: ResourceType::Broker as i8,
-            resource_name: resource().name.to_string(),
+            resource_name: Notes::General.resource().name.to_string(),
             name: self.name(),
             value,
         })
@@ -61,7 +62,8 @@ impl Image {
     /// missing now stay in the list.
     #[must_use]
     pub fn directory_stamps(&self, broker: BrokerId) -> BTreeMap<DirectoryId, Offset> {
-        let note = self.configs.value(&resource(), &VolumeNote::Stamps(broker).name());
+        let note =
+            self.configs.value(&Notes::General.resource(), &VolumeNote::Stamps(broker).name());
         let parse = |item: &str| {
             let (id, offset) = item.split_once(':')?;
             Some((id.parse().ok()?, Offset(offset.parse().ok()?)))
@@ -72,12 +74,17 @@ impl Image {
     /// The end of the metadata when the last erasure in a topic was closed.
     #[must_use]
     pub fn last_erasure(&self, topic: TopicId) -> Option<Offset> {
-        self.configs.value(&resource(), &VolumeNote::Erased(topic).name())?.parse().ok().map(Offset)
+        self.configs
+            .value(&Notes::General.resource(), &VolumeNote::Erased(topic).name())?
+            .parse()
+            .ok()
+            .map(Offset)
     }
 
     /// The subjects of all notes.
     pub fn volume_notes(&self) -> impl Iterator<Item = VolumeNote> {
-        let names = self.configs.of(&resource()).into_iter().flat_map(|it| it.keys());
+        let names =
+            self.configs.of(&Notes::General.resource()).into_iter().flat_map(|it| it.keys());
         names.filter_map(|name| VolumeNote::parse(name))
     }
 
@@ -88,8 +95,4 @@ impl Image {
         !self.brokers.contains_key(&broker)
             && listed.unwrap_or_default().split(',').any(|id| id.trim().parse() == Ok(broker.0))
     }
-}
-
-fn resource() -> ConfigResource {
-    ConfigResource::broker(BrokerId::NONE)
 }

@@ -8,13 +8,13 @@ mod topics;
 use std::collections::VecDeque;
 
 use kalda_extensions::state::change::{Author, Change, ENTRIES_MAX, Entry, Kind, NOTE};
-use kalda_metadata::{ConfigMap, ConfigResource};
+use kalda_metadata::ConfigResource;
+use kalda_metadata::Notes;
 use kalda_protocol::messages::incremental_alter_configs::AlterConfigsResource;
 use kalda_protocol::stored::metadata::{ConfigRecord, MetadataRecord};
 
 use crate::Controller;
-use crate::alter_configs::Changes;
-use crate::internal_topics::notes;
+use crate::alter_configs::{Changes, sent_note};
 
 /// One request cannot push all earlier entries of a kind out.
 const ENTRIES_PER_REQUEST_MAX: usize = ENTRIES_MAX / 2;
@@ -40,7 +40,7 @@ impl Controller<'_> {
         }
         let author = author();
         let entries = changes.into_iter().map(|change| Entry { author: author.clone(), change });
-        let ConfigResource { kind, name: resource_name } = notes();
+        let ConfigResource { kind, name: resource_name } = Notes::General.resource();
         let record = |(name, value)| {
             let (resource_type, resource_name) = (kind as i8, resource_name.to_string());
             MetadataRecord::Config(ConfigRecord { resource_type, resource_name, name, value })
@@ -53,21 +53,22 @@ impl Controller<'_> {
         &self,
         asked: &AlterConfigsResource,
     ) -> Option<(Changes, ConfigResource)> {
-        let (resource, [config]) = (notes(), &asked.configs[..]) else { return None };
-        let is_note = asked.resource_type == resource.kind as i8
-            && asked.resource_name == *resource.name
-            && config.name == NOTE;
-        let entry = Entry::parse(config.value.as_deref().filter(|_| is_note)?)?;
+        let entry = Entry::parse(sent_note(asked, Notes::General, NOTE)?)?;
         let text = entry.text();
         i16::try_from(text.len()).ok()?;
         // A broker repeats a request whose response was lost.
-        let is_known = entry.change.kind.stored(self.notes()).any(|(_, known)| known == text);
-        Some((self.add_entries((!is_known).then_some(entry)), resource))
+        let is_known = entry
+            .change
+            .kind
+            .stored(self.image.notes(Notes::General))
+            .any(|(_, known)| known == text);
+        Some((self.add_entries((!is_known).then_some(entry)), Notes::General.resource()))
     }
 
     /// Adds entries, and removes the oldest ones of their kinds.
     fn add_entries(&self, entries: impl IntoIterator<Item = Entry>) -> Changes {
-        let numbers = |kind: Kind| kind.stored(self.notes()).map(|(number, _)| number);
+        let numbers =
+            |kind: Kind| kind.stored(self.image.notes(Notes::General)).map(|(number, _)| number);
         let mut kept = Kind::ALL.map(|kind| VecDeque::from_iter(numbers(kind)));
         let next = kept.iter().filter_map(VecDeque::back).max().map_or(0, |last| last + 1);
         let mut changes = Changes::new();
@@ -80,11 +81,6 @@ impl Controller<'_> {
             changes.extend(kept.drain(..excess).map(|old| (kind.setting(old), None)));
         }
         changes
-    }
-
-    fn notes(&self) -> &ConfigMap {
-        static NONE: ConfigMap = ConfigMap::new();
-        self.image.configs.of(&notes()).map_or(&NONE, |all| all)
     }
 
     /// Whether the brokers change this topic for their own work.

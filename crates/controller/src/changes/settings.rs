@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_extensions::settings::{Class, is_of_backup_or_mirror};
 use kalda_extensions::state::change::{Change, Command, Kind, command};
+use kalda_metadata::Notes;
 use kalda_metadata::{ConfigResource, ResourceType};
 use kalda_protocol::stored::metadata::{ClientQuotaRecord, MetadataRecord};
 
 use crate::Controller;
 use crate::alter_configs::find_key;
-use crate::internal_topics::notes;
 
 /// The mirror keeps its progress in these settings of the brokers.
 const OF_MIRROR: [&str; 4] =
@@ -129,11 +129,7 @@ fn is_of_users(resource: &ConfigResource, name: &str) -> bool {
             !matches!(Class::of(name), Class::State | Class::Throttle)
                 && !resource.name.starts_with(kalda_metadata::shrink::STAGING_PREFIX)
         }
-        _ if [notes(), ConfigResource::ledger(), ConfigResource::deleted_topics()]
-            .contains(resource) =>
-        {
-            false
-        }
+        _ if Notes::of(resource).is_some() => false,
         _ => !OF_MIRROR.iter().any(|start| name.starts_with(start)),
     }
 }

@@ -2,12 +2,13 @@
 
 use kalda_extensions::state::change::{Author, ENTRIES_MAX, Entry, Kind};
 use kalda_metadata::ConfigResource;
+use kalda_metadata::Notes;
 use kalda_model::BrokerId;
 use kalda_protocol::messages::create_topics::CreateTopicsRequest;
 use kalda_protocol::stored::metadata::MetadataRecord;
 
 use super::cluster::{Cluster, topic};
-use crate::internal_topics::{notes, setting};
+use crate::internal_topics::setting;
 
 impl Cluster {
     fn commit_with_history(&mut self, mut records: Vec<MetadataRecord>) {
@@ -17,7 +18,7 @@ impl Cluster {
     }
 
     fn history(&self, kind: Kind) -> Vec<String> {
-        let stored = kind.stored(self.image.configs.of(&notes()).unwrap());
+        let stored = kind.stored(self.image.configs.of(&Notes::General.resource()).unwrap());
         stored.map(|(_, text)| Entry::parse(text).unwrap().change.text).collect()
     }
 }

@@ -6,8 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// The broker whose settings are the notes.
-pub const BROKER: i32 = -3;
 /// The call that returns a [`Report`].
 pub const QUERY: &str = "deleted";
 

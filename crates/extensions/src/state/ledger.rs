@@ -7,8 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::erasure::Order;
 
-/// The id of that broker. The other notes change often, and each change copies all notes of its broker.
-pub const BROKER: i32 = -2;
 /// The setting with which a broker makes the controller forget a withdrawn order. The value is its id.
 pub const WITHDRAWAL: &str = "erase.withdrawn";
 /// The note with the time of the newest order that gave way to later ones. It sorts after all entries.

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use kalda_env::Disk;
 use kalda_extensions::state::life::Life;
-use kalda_metadata::{BalanceNote, Changes, Image};
+use kalda_metadata::Notes;
+use kalda_metadata::{Changes, Image};
 use kalda_model::DirectoryId;
 use kalda_protocol::messages::broker_heartbeat::DirectoryStamp;
 use parking_lot::Mutex;
@@ -92,7 +93,7 @@ impl History {
     /// Called after the node has applied `changes`.
     pub(crate) fn on_changes(&self, changes: &Changes) {
         // A report changes the notes, and must not cause the next one.
-        let has_settings = changes.configs.iter().any(|it| *it != BalanceNote::resource());
+        let has_settings = changes.configs.iter().any(|it| Notes::of(it) != Some(Notes::General));
         self.has_changes.fetch_or(has_settings || !changes.topics.is_empty(), Ordering::Relaxed);
         self.has_broker_changes.fetch_or(changes.brokers_changed, Ordering::Relaxed);
     }

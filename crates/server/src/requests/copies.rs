@@ -7,8 +7,7 @@ use std::time::Duration;
 use kalda_extensions::calls::copies::Query;
 use kalda_extensions::state::hold::{Hold, NOTE, StoredHold};
 use kalda_extensions::state::ledger::{Entry, FORGOTTEN, Follower, Ledger};
-use kalda_metadata::ConfigResource;
-use kalda_model::BrokerId;
+use kalda_metadata::Notes;
 use kalda_moves::query::Consumers;
 use kalda_partitions::hosted::{Count, HostedPartition};
 use kalda_security::{Acl, CLUSTER_NAME, Operation, Permission, ResourceKind};
@@ -50,7 +49,7 @@ fn checked(cx: &RequestContext, mut hold: Hold) -> StoredHold {
 
 /// False if the controller does not respond, runs Apache Kafka or an earlier release, or has too many holds of the client.
 async fn store(cx: &RequestContext, hold: StoredHold) -> bool {
-    let (resource, text) = (ConfigResource::broker(BrokerId::NONE), hold.text());
+    let (resource, text) = (Notes::General.resource(), hold.text());
     let fits = i16::try_from(text.len()).is_ok();
     let noting = cx.broker.cluster.note(&resource, NOTE, Change::Set, text);
     fits && tokio::time::timeout(CONTROLLER_WAIT, noting).await == Ok(Ok(()))
@@ -75,7 +74,10 @@ fn erasures(cx: &RequestContext, sequence: i64) -> Ledger {
     Ledger {
         entries: image.erasures_after(sequence).filter(is_shown).collect(),
         last_sequence: image.last_erasure_sequence(),
-        forgotten_ms: image.ledger().get(FORGOTTEN).and_then(|text| text.parse().ok()),
+        forgotten_ms: image
+            .notes(Notes::Erasures)
+            .get(FORGOTTEN)
+            .and_then(|text| text.parse().ok()),
     }
 }
 

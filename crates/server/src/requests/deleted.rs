@@ -75,7 +75,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use kalda_metadata::deleted::{Head, Partition, notes};
-    use kalda_metadata::{ConfigMap, ConfigResource, Delta};
+    use kalda_metadata::{ConfigMap, Delta};
     use kalda_protocol::stored::metadata::{ConfigRecord, MetadataRecord};
 
     use super::*;
@@ -83,7 +83,7 @@ mod tests {
     /// The topics 10, 20 and 30, of which two fill a page.
     fn image() -> Image {
         let mut delta = Delta::new(&Image::default());
-        let owner = ConfigResource::deleted_topics();
+        let owner = Notes::Deletions.resource();
         let partitions = vec![Partition::default(); PAGE_PARTITIONS / 2];
         for (id, name) in [(10, "a"), (20, "b"), (30, "a")] {
             let head = Head { name: name.to_owned(), deleted_ms: 0, until_ms: 1, source: None };

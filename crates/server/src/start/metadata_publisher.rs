@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_env::Disk;
+use kalda_metadata::Notes;
 use kalda_metadata::{
-    BalanceNote, Changes, ConfigResource, Image, PartitionRegistration, ResourceType, TopicChange,
-    TopicImage,
+    Changes, Image, PartitionRegistration, ResourceType, TopicChange, TopicImage,
 };
 use kalda_model::{BrokerId, DirectoryId, Offset, TopicPartition};
 use kalda_partitions::DataDirectory;
@@ -181,7 +181,7 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
             deleted.push((topic.name.to_string(), *id));
         }
     }
-    let has_notes = changes.configs.contains(&ConfigResource::deleted_topics());
+    let has_notes = changes.configs.contains(&Notes::Deletions.resource());
     let mut gone =
         Vec::from_iter(deleted.iter().map(|(_, id)| *id).filter(|id| image.is_gone(*id)));
     for id in
@@ -237,7 +237,7 @@ fn apply_to_logs(broker: &Arc<Broker>, image: &Image, changes: &Changes, kept: &
     if changes.deletions.iter().any(|id| !image.is_kept(*id)) {
         broker.replicas.kept.on_notes(image, broker.node.id);
     }
-    if changes.configs.contains(&ConfigResource::deleted_topics()) {
+    if changes.configs.contains(&Notes::Deletions.resource()) {
         broker.replicas.housekeeper.wake();
     }
     apply_settings(broker, image, changes);
@@ -251,9 +251,7 @@ fn apply_settings(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
     if of_brokers.peek().is_some() {
         broker.replicas.replication_quotas.on_settings(&broker.replicas.node, image);
     }
-    let topics: Vec<_> = if of_brokers
-        .any(|it| ![BalanceNote::resource(), ConfigResource::deleted_topics()].contains(it))
-    {
+    let topics: Vec<_> = if of_brokers.any(|it| Notes::of(it).is_none()) {
         cordoned::on_settings(&broker.cluster, image);
         image.topics.iter().collect()
     } else {

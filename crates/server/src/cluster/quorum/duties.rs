@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kalda_controller::{BrokerSessions, Controller, Decision};
-use kalda_metadata::BalanceNote;
+use kalda_metadata::Notes;
 use kalda_model::{LeaderEpoch, MonotonicMs};
 use kalda_protocol::stored::metadata::{AbortTransactionRecord, MetadataRecord, NoOpRecord};
 use kalda_raft::decision_batches;
@@ -332,5 +332,5 @@ impl QuorumLoop {
 
 /// Whether a record changes a setting, and not the state that controllers keep in settings.
 fn is_setting(record: &MetadataRecord) -> bool {
-    matches!(record, MetadataRecord::Config(it) if *it.resource_name != *BalanceNote::resource().name)
+    matches!(record, MetadataRecord::Config(it) if Notes::named(it.resource_type, &it.resource_name) != Some(Notes::General))
 }

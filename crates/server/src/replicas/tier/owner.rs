@@ -8,8 +8,9 @@ use std::time::Duration;
 use kalda_bucket::BucketError;
 use kalda_env::random_uuid_bytes;
 use kalda_extensions::state::store::NOTE;
-use kalda_metadata::{ConfigResource, Image};
-use kalda_model::{BrokerId, Offset, Uuid};
+use kalda_metadata::Image;
+use kalda_metadata::Notes;
+use kalda_model::{Offset, Uuid};
 use kalda_protocol::ErrorCode;
 use kalda_tier::{Access, Adoption, Aim, Claim, Claimant, Mark, Marks, NotOwned, Objection};
 use parking_lot::Mutex;
@@ -340,7 +341,7 @@ impl Tier {
                 "the controller has not recorded the object store: {why}"
             ))
         };
-        let resource = ConfigResource::broker(BrokerId::NONE);
+        let resource = Notes::General.resource();
         match self.cluster.note(&resource, NOTE, change, id.to_owned()).await {
             Ok(()) => {}
             // Apache Kafka and earlier releases keep no such note.

@@ -5,8 +5,8 @@ pub(super) mod offsets;
 use std::time::Duration;
 
 use kalda_extensions::state::change::{Change, Entry, History, Kind, NOTE, command};
-use kalda_metadata::{ConfigResource, Level};
-use kalda_model::BrokerId;
+use kalda_metadata::Level;
+use kalda_metadata::Notes;
 use kalda_protocol::messages::delete_records::DeleteRecordsTopicResult;
 use kalda_registry::{Request, Response};
 use kalda_security::Principal;
@@ -23,7 +23,7 @@ const NOTE_WAIT: Duration = Duration::from_secs(2);
 
 pub(super) fn history(node: &Node) -> History {
     let image = node.image();
-    let notes = image.configs.of(&ConfigResource::broker(BrokerId::NONE)).into_iter();
+    let notes = image.configs.of(&Notes::General.resource()).into_iter();
     let mut stored = Vec::from_iter(
         notes.flat_map(|all| Kind::ALL.into_iter().flat_map(|kind| kind.stored(all))),
     );
@@ -41,7 +41,7 @@ fn is_recorded(node: &Node) -> bool {
 /// Adds a change to the history, or else to the log of this node.
 pub(super) async fn note(broker: &Broker, caller: &Caller, change: Change) {
     let entry = Entry { author: author(Some(caller), broker.node.clock.wall_ms()), change };
-    let resource = ConfigResource::broker(BrokerId::NONE);
+    let resource = Notes::General.resource();
     let noting = broker.cluster.note(&resource, NOTE, notes::Change::Set, entry.text());
     // With a controller of Apache Kafka, `history` says that entries are missing.
     if tokio::time::timeout(NOTE_WAIT, Box::pin(noting)).await != Ok(Ok(()))

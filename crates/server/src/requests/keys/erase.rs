@@ -5,6 +5,7 @@ use kalda_extensions::calls::erase::{Query, Reply};
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::state::erasure::Order;
 use kalda_extensions::state::ledger::{Mirrors, WITHDRAWAL};
+use kalda_metadata::Notes;
 use kalda_metadata::{ConfigResource, Image};
 use kalda_protocol::ErrorCode;
 use serde_json::json;
@@ -87,7 +88,7 @@ async fn forget(broker: &Broker, id: u64) -> Result<(), ErrorCode> {
     if broker.node.image().remembered_erasure(id).is_none() {
         return Ok(());
     }
-    let ledger = ConfigResource::ledger();
+    let ledger = Notes::Erasures.resource();
     let noted = broker.cluster.note(&ledger, WITHDRAWAL, Change::Set, id.to_string()).await;
     noted.map_err(|_| ErrorCode::RequestTimedOut)
 }
