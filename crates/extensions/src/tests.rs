@@ -50,7 +50,7 @@ fn a_changed_call_is_unknown_or_printed_as_itself() {
         for call in known {
             let printed = match &call {
                 Call::Backup(query) => query.text(),
-                Call::Find(hash, topic) => calls::find(*hash, topic),
+                Call::Find(hash, topic) => calls::questions::without_key(*hash, topic).text,
                 Call::Erase(topic, query) => query.text(topic),
                 Call::Store(query) => query.text(),
                 Call::Node(query) => query.to_string(),

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::admin::TopicRef;
 use kalda_client::{BrokerId, Client};
-use kalda_extensions::calls::copies::Query;
 use kalda_extensions::tables::{ERRORS, Errors};
+use kalda_inspect::calls::{ask, questions};
 
 use crate::state::Offsets;
 use crate::{Error, Result, Wish, pause};
@@ -49,10 +49,9 @@ pub(crate) async fn ends(client: &Client, source: &str, needed: &Offsets) -> Res
             .insert(partition.index);
     }
     for (leader, led) in by_leader {
-        let query = Query::Compacted(source.to_owned()).text();
-        let result = admin.query_kalda(BrokerId(leader), &query).await?;
         // Apache Kafka returns nothing.
-        let compacted: Offsets = serde_json::from_str(&result).unwrap_or_default();
+        let compacted =
+            ask(&admin, BrokerId(leader), &questions::compacted(source)).await?.unwrap_or_default();
         all.extend(compacted.into_iter().filter(|it| led.contains(&it.0)));
     }
     Ok(all)

@@ -1,9 +1,10 @@
 //! The history of changes, for `kalda changes` and the console.
 
 use kalda_client::{Admin, Error};
-use kalda_extensions::state::change::{History, QUERY};
+use kalda_extensions::state::change::History;
 
-use crate::health::{all_endpoints, from_each};
+use crate::calls::{ask_each, questions};
+use crate::health::all_endpoints;
 
 /// The history of the broker with the newest entry, because another one may not have the latest metadata. `None` if no
 /// broker keeps one.
@@ -12,14 +13,11 @@ use crate::health::{all_endpoints, from_each};
 /// No broker responds, or the user lacks the right.
 pub async fn history(admin: &Admin) -> Result<Option<History>, Error> {
     let nodes = all_endpoints(admin).await?.nodes;
-    let responses = from_each(&nodes, |id| {
-        let admin = admin.clone();
-        async move { admin.query_kalda(id, QUERY).await }
-    });
+    let responses = ask_each(admin, &nodes, &questions::changes()).await;
     let (mut all, mut failure) = (Vec::new(), None);
-    for response in responses.await.into_values() {
+    for response in responses.into_values() {
         match response {
-            Ok(text) => all.extend(serde_json::from_str::<History>(&text)),
+            Ok(history) => all.extend(history),
             Err(error) => failure = Some(error),
         }
     }

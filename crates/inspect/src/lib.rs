@@ -3,6 +3,7 @@
 //! It is a client of the cluster, with the rights of its user, and never reads the state of a node.
 
 pub mod builds;
+pub mod calls;
 pub mod changes;
 pub mod dead_letter;
 pub mod groups;

@@ -7,14 +7,15 @@ use std::time::Duration;
 use kalda_client::{
     Admin, BrokerId, Client, ConsumedRecord, Error, ErrorCode, Result, TopicPartition,
 };
+use kalda_extensions::calls::queue::Query;
 pub use kalda_extensions::calls::queue::Step;
-use kalda_extensions::calls::queue::{Query, Reply};
 use kalda_extensions::state::queue::Fate;
 pub use kalda_extensions::state::queue::{Mark, Marks};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::RecordFilter;
+use crate::calls::{questions, require};
 use crate::reader::{self, End, Gap, ReadError, Reader, Selection, Start};
 use crate::schemas::{Encoded, Schemas};
 use crate::wait::Wait;
@@ -183,7 +184,8 @@ pub async fn ask(
 ) -> Result<Marks> {
     let (group, topic, deadline) =
         (group.to_owned(), at.topic.to_string(), Instant::now() + patience);
-    let query = Query { group, topic: topic.clone(), partition: at.partition, step }.text();
+    let query =
+        questions::queue(&Query { group, topic: topic.clone(), partition: at.partition, step });
     let once = || async {
         let described = admin
             .describe_topics(std::slice::from_ref(&topic))
@@ -195,16 +197,9 @@ pub async fn ask(
             .find(|partition| partition.index == at.partition)
             .and_then(|partition| partition.leader);
         let reply = match leader {
-            Some(leader) => {
-                serde_json::from_str::<Reply>(&admin.query_kalda(BrokerId(leader), &query).await?)
-                    .ok()
-            }
-            None => Some(Err(ErrorCode::LeaderNotAvailable.code())),
+            Some(leader) => require(admin, BrokerId(leader), &query).await?,
+            None => Err(ErrorCode::LeaderNotAvailable.code()),
         };
-        let message =
-            "only a cluster whose brokers all run this release of Kalda remembers failed records"
-                .to_owned();
-        let reply = reply.ok_or(Error::Api { code: ErrorCode::UnsupportedVersion, message })?;
         reply.map_err(|code| Error::from_code(code, None).unwrap_or(Error::Closed))
     };
     let mut wait = Wait::start();

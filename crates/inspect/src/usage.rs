@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, Error};
-use kalda_extensions::calls::usage::{ALL_QUERY, Report, TOPIC_QUERY, TopicReport};
 pub use kalda_extensions::calls::usage::{ClientUse, Role};
+use kalda_extensions::calls::usage::{Report, TopicReport};
 use kalda_model::{BrokerId, CollectTree as _, Tree as _};
 use serde::Serialize;
 use tokio::task::JoinSet;
+
+use crate::calls::{self, questions};
 
 /// What the brokers have reported.
 #[derive(Debug, Default)]
@@ -59,11 +61,10 @@ impl Survey {
         only: Option<&str>,
         patience: Duration,
     ) -> Result<Self, Error> {
-        let query = only.map_or(ALL_QUERY.to_owned(), |topic| format!("{TOPIC_QUERY}{topic}"));
         let mut calls = JoinSet::new();
         for node in admin.nodes().await? {
-            let (admin, query) = (admin.with_timeout(patience), query.clone());
-            calls.spawn(async move { (node.id.0, ask(&admin, node.id, &query).await) });
+            let (admin, only) = (admin.with_timeout(patience), only.map(str::to_owned));
+            calls.spawn(async move { (node.id.0, ask(&admin, node.id, only.as_deref()).await) });
         }
         let mut answers = BTreeMap::new();
         for (broker, answer) in calls.join_all().await {
@@ -144,8 +145,9 @@ impl Survey {
     }
 }
 
-async fn ask(admin: &Admin, broker: BrokerId, query: &str) -> Result<Answer, Error> {
-    if let Ok(report) = serde_json::from_str(&admin.query_kalda(broker, query).await?) {
+async fn ask(admin: &Admin, broker: BrokerId, topic: Option<&str>) -> Result<Answer, Error> {
+    let question = topic.map_or_else(questions::usage_of_all, questions::usage);
+    if let Some(report) = calls::ask(admin, broker, &question).await? {
         return Ok(Answer::Reported(report));
     }
     let directories = admin.describe_log_dirs(&[broker]).await.unwrap_or_default();

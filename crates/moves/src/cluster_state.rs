@@ -13,6 +13,7 @@ use kalda_client::admin::{
 };
 use kalda_client::{Admin, ErrorCode, OffsetSpec, Uuid};
 use kalda_extensions::state::queue::Progress;
+use kalda_inspect::calls;
 use kalda_model::{CollectTree as _, Tree as _};
 use kalda_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RestoredScramCredential,
@@ -23,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{check, refuse};
 use crate::leaders::any_broker;
 use crate::manifest::Settings;
-use crate::query::{self, Credential, Query};
+use crate::query::{self, Credential};
 use crate::retries::Retries;
 use crate::{Error, Notes, Result};
 
@@ -517,7 +518,7 @@ async fn credentials(admin: &Admin, notes: Notes<'_>) -> Result<Vec<Credential>>
     if users.is_empty() {
         return Ok(Vec::new());
     }
-    let saved = query::ask_any(admin, Query::Credentials).await?;
+    let saved = calls::ask_any(admin, &query::credentials()).await?;
     if saved.is_none() {
         let names: Vec<_> = users.into_iter().map(|user| user.name).collect();
         notes(format!("No broker shows the keys of users. Not saved: {}.", names.join(", ")));

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::GroupListing;
 use kalda_client::{Admin, BrokerId, TopicPartition};
+use kalda_inspect::calls;
 use kalda_protocol::messages::list_groups::ListGroupsRequest;
 use kalda_protocol::messages::list_transactions::{ListTransactionsRequest, TransactionState};
 use kalda_protocol::messages::metadata::{
@@ -18,7 +19,7 @@ use kalda_protocol::{ErrorCode, Request};
 
 use crate::error::{check, waiting_for};
 use crate::manifest::OFFSETS_TOPIC;
-use crate::query::{self, Facts, Leadership, Query};
+use crate::query::{self, Facts, Leadership};
 use crate::retries::Retries;
 use crate::save::TRANSACTIONS_TOPIC;
 use crate::{Error, Result};
@@ -116,7 +117,7 @@ async fn ask_all<R: Request>(
 /// The leaders of an internal topic, as one broker knows them. Empty if the topic does not exist, `None` if it is hidden.
 async fn leaders(admin: &Admin, broker: BrokerId, topic: &str) -> Result<Option<Vec<Leadership>>> {
     // Kalda tells them also to a user who may describe the cluster, but not this topic.
-    let facts: Option<Facts> = match query::ask(admin, broker, Query::Facts).await {
+    let facts: Option<Facts> = match calls::ask(admin, broker, &query::facts()).await {
         Err(error) if !error.is_retriable() => None,
         facts => facts?,
     };

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use kalda_client::admin::GroupListing;
 use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec, TopicPartition};
-use kalda_extensions::state::deleted::{Head, KeptLog, Partition, QUERY, Report, Selection, text};
+use kalda_extensions::calls::questions;
+use kalda_extensions::state::deleted::{Head, KeptLog, Partition, Report, Selection};
+use kalda_inspect::calls;
 use kalda_inspect::wait::Wait;
 use kalda_model::{CollectTree as _, TopicId, Tree as _};
 use kalda_protocol::messages::delete_topics::{
@@ -17,7 +19,6 @@ use tokio::task::JoinSet;
 use crate::Result;
 use crate::error::{check, refuse};
 use crate::leaders::any_broker;
-use crate::query;
 use crate::retries::Retries;
 
 /// How long a broker has for a page of its report.
@@ -355,7 +356,7 @@ async fn report(
 ) -> Result<Option<Report>> {
     let mut all = Report::default();
     loop {
-        let page = query::call_part::<Report>(admin, broker, QUERY, &text(&selection)).await?;
+        let page = calls::ask(admin, broker, &questions::deleted(&selection)).await?;
         let Some(mut page) = page else { return Ok(None) };
         // A broker may report more topics than it was asked about.
         if let Selection::Names(names) = &selection {
@@ -372,7 +373,7 @@ async fn send(admin: &Admin, step: DeletedTopicStep) -> Result<()> {
     let request = DeleteTopicsRequest { kalda_deleted: vec![step], ..Default::default() };
     let once = || async {
         let Some(result) = any_broker(admin).await?.call(&request).await?.responses.pop() else {
-            return refuse("the controller runs Apache Kafka or an earlier release");
+            return Err(calls::unknown_to("the controller").into());
         };
         match ErrorCode::from_code(result.error_code) {
             Some(ErrorCode::PolicyViolation) => refuse(result.error_message.unwrap_or_default()),

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use kalda_client::admin::{Acl, Operation, PatternKind, Permission, ResourceKind};
 use kalda_client::{Admin, ErrorCode};
-use kalda_extensions::calls::copies;
+use kalda_extensions::calls::questions;
+use kalda_inspect::calls;
 use kalda_model::Tree as _;
 
 use crate::error::refuse;
-use crate::query::{self, Facts, Query};
 use crate::{Error, Notes, Result, cluster_state};
 
 /// A topic and its copy.
@@ -51,14 +51,13 @@ pub async fn of_source(admin: &Admin, original: &str, copy: Option<&str>) -> Res
     if !hides_acls(admin).await? {
         return Ok(visible_acls(admin).await?.unwrap_or_default());
     }
-    let query =
-        copies::Query::LosesDenial { original: original.to_owned(), copy: copy.map(str::to_owned) };
-    match query::call_any(admin, &query.text()).await {
+    let question = questions::loses_denial(original.to_owned(), copy.map(str::to_owned));
+    match calls::ask_any(admin, &question).await {
         Ok(Some(true)) => refuse(format!(
             "nothing was copied, because ACLs protect {original}, and this user lacks Describe on the cluster to give them to the copy"
         )),
         // The user of an import or a restore need not be allowed to read the original.
-        Err(error) if error.is_retriable() => Err(error),
+        Err(error) if error.is_retriable() => Err(error.into()),
         _ => Ok(Vec::new()),
     }
 }
@@ -92,7 +91,7 @@ impl Denials {
             None if hides_acls(target).await? => Vec::new(),
             None => return Ok(Self::default()),
         };
-        let facts = query::ask_any::<Facts>(target, Query::Facts).await?;
+        let facts = calls::ask_any(target, &questions::default_access()).await?;
         let is_open = facts.is_some_and(|facts| facts.is_open_by_default);
         Ok(Self(names.iter().flat_map(|names| lacking(source, &here, *names, is_open)).collect()))
     }

@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::{Admin, Uuid};
-use kalda_extensions::calls::copies::Query;
+use kalda_extensions::calls::questions;
 use kalda_extensions::state::hold::{self, DURATION_MS_MAX, ERASURES, PARTITIONS_MAX};
+use kalda_inspect::calls;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{Result, query};
+use crate::Result;
 
 /// Each update is a record in the metadata log, so a copier reports only this often.
 const UPDATE_PAUSE: Duration = Duration::from_secs(30);
@@ -26,9 +27,8 @@ pub type Needs = BTreeMap<(Uuid, i32), i64>;
 /// # Errors
 /// The user may not alter the cluster, or the controller has not stored the change.
 pub async fn release(admin: &Admin, copier: &str) -> Result<bool> {
-    let text = Query::Release(copier.to_owned()).text();
     for node in admin.nodes().await? {
-        if let Some(Some(count)) = query::call::<Option<usize>>(admin, node.id, &text).await? {
+        if let Some(Some(count)) = calls::ask(admin, node.id, &questions::release(copier)).await? {
             return Ok(count > 0);
         }
     }
@@ -126,8 +126,8 @@ impl Hold {
         let parts = needs.len().div_ceil(PARTITIONS_MAX);
         self.parts = self.parts.max(parts);
         for part in 0..self.parts {
-            let text = Query::Hold(self.part(needs, part)).text();
-            self.is_accepted = timeout(ATTEMPT, self.call(&text)).await.ok().and_then(Result::ok);
+            let hold = self.part(needs, part);
+            self.is_accepted = timeout(ATTEMPT, self.call(hold)).await.ok().and_then(Result::ok);
             if !self.is_accepted() {
                 self.misses += 1;
                 break;
@@ -150,9 +150,9 @@ impl Hold {
         hold::Hold { copier: self.copier.clone(), part, duration_ms, offsets }
     }
 
-    async fn call(&self, text: &str) -> Result<bool> {
+    async fn call(&self, hold: hold::Hold) -> Result<bool> {
         let nodes = self.admin.nodes().await?;
         let Some(at) = self.misses.checked_rem(nodes.len()) else { return Ok(false) };
-        Ok(query::call(&self.admin, nodes[at].id, text).await?.unwrap_or(false))
+        Ok(calls::ask(&self.admin, nodes[at].id, &questions::hold(hold)).await?.unwrap_or(false))
     }
 }

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId};
+use kalda_extensions::calls::questions;
 use kalda_extensions::jobs::{self, JobStatus, State};
+use kalda_inspect::calls;
 
 use crate::Result;
 use crate::restore::marks::GROUP_PREFIX;
@@ -27,7 +29,7 @@ pub struct Listed {
 pub async fn list(admin: &Admin) -> Result<Listed> {
     let (mut all, mut unable) = (Vec::new(), Vec::new());
     for node in admin.nodes().await? {
-        match crate::query::call::<Vec<JobStatus>>(admin, node.id, jobs::QUERY).await? {
+        match calls::ask(admin, node.id, &questions::jobs()).await? {
             Some(jobs) => all.extend(jobs),
             None => unable.push(node.id),
         }
@@ -51,8 +53,7 @@ pub async fn of_table(admin: &Admin, topic: &str) -> Option<JobStatus> {
         let leader = described.partitions.iter().find(|it| it.index == 0)?.leader?;
         // A new client learns the addresses of the brokers from this.
         let leader = admin.nodes().await.ok()?.into_iter().find(|it| it.id.0 == leader)?.id;
-        let query = format!("{}{topic}", jobs::TABLE_QUERY);
-        crate::query::call::<Vec<JobStatus>>(admin, leader, &query).await.ok()??.pop()
+        calls::ask(admin, leader, &questions::table(topic)).await.ok()??.pop()
     };
     tokio::time::timeout(TABLE_WAIT, asking).await.ok()?
 }

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kalda_client::Admin;
-use kalda_extensions::state::life::{self, Life, Relation, Stamp};
+use kalda_extensions::calls::questions;
+use kalda_extensions::state::life::{Life, Relation, Stamp};
+use kalda_inspect::calls;
 use kalda_model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
@@ -84,11 +86,8 @@ pub(crate) async fn life(admin: &Admin) -> Result<Option<Life>> {
     let ask = || async {
         let mut newest: Option<Life> = None;
         for node in admin.nodes().await? {
-            let text = match admin.query_kalda(node.id, life::QUERY).await {
-                Err(kalda_client::Error::UnsupportedApi { .. }) => continue,
-                text => text.map_err(Error::about(format!("broker {}", node.id)))?,
-            };
-            newest = newest.into_iter().chain(Life::parse(&text)).max_by_key(|it| it.offset);
+            let life = calls::ask(admin, node.id, &questions::life()).await?.flatten();
+            newest = newest.into_iter().chain(life).max_by_key(|it| it.offset);
         }
         Ok::<_, Error>(newest)
     };

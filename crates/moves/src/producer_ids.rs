@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use kalda_client::{Admin, ErrorCode};
 use kalda_extensions::calls::backup::PRODUCER_ID_GAP;
+use kalda_inspect::calls;
 use tokio::time::timeout;
 
+use crate::Result;
 use crate::error::{refuse, waiting_for};
-use crate::query::{self, Facts, Query};
+use crate::query::{self};
 use crate::retries::Retries;
-use crate::{Error, Result};
 
 /// How many ids a source may have given out above the highest one in its copied records.
 const UNSEEN_IDS: i64 = 1 << 28;
@@ -21,7 +22,7 @@ const RESPONSE_MAX: Duration = Duration::from_secs(5);
 
 /// Reserves ids for copied batches. Returns the first, or `None` if the wanted ones are in use.
 pub(crate) async fn reserve(admin: &Admin, first: Option<i64>, count: i64) -> Result<Option<i64>> {
-    match query::ask_any(admin, Query::Reserve { first, count }).await? {
+    match calls::ask_any(admin, &query::reserve(first, count)).await? {
         Some(reserved) => Ok(reserved),
         None => refuse("a restore needs brokers with this release of Kalda or a later one"),
     }
@@ -30,9 +31,8 @@ pub(crate) async fn reserve(admin: &Admin, first: Option<i64>, count: i64) -> Re
 /// Afterwards, producers and reservations get only ids far above `highest`, the highest known id of the source.
 pub(crate) async fn retire(admin: &Admin, highest: i64) -> Result<()> {
     for first in [Some(highest.saturating_add(UNSEEN_IDS)), None] {
-        let query = Query::Reserve { first, count: PRODUCER_ID_GAP };
-        let reserved = match query::ask_any::<Option<i64>>(admin, query).await {
-            Err(Error::Cluster(it)) if it.code() == Some(ErrorCode::UnsupportedVersion) => None,
+        let reserved = match calls::ask_any(admin, &query::reserve(first, PRODUCER_ID_GAP)).await {
+            Err(it) if it.code() == Some(ErrorCode::UnsupportedVersion) => None,
             reserved => reserved?,
         };
         // Apache Kafka reserves nothing, and so imports no batch with a producer id.
@@ -50,7 +50,7 @@ pub(crate) async fn retire(admin: &Admin, highest: i64) -> Result<()> {
 async fn is_seen(admin: &Admin, next: i64) -> Result<()> {
     for node in admin.nodes().await? {
         let late = || waiting_for(format!("broker {} to see the reserved producer ids", node.id));
-        let asked = timeout(RESPONSE_MAX, query::ask::<Facts>(admin, node.id, Query::Facts)).await;
+        let asked = timeout(RESPONSE_MAX, calls::ask(admin, node.id, &query::facts())).await;
         if asked.map_err(|_| late())??.is_some_and(|it| (1..next).contains(&it.next_producer_id)) {
             return Err(late());
         }

@@ -1,16 +1,18 @@
-//! Sends the queries of backups, mirrors and shrinks, and has their results. Apache Kafka and earlier releases
-//! return nothing.
+//! The calls of backups, mirrors and shrinks, with their replies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId, Node};
 pub use kalda_extensions::calls::backup::Query;
-use serde::de::DeserializeOwned;
+use kalda_extensions::calls::copies;
+use kalda_extensions::questions;
+use kalda_inspect::calls::{Question, ask};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::{Error, Result, Summary};
+use crate::mirror::MirrorReport;
+use crate::{Result, Summary};
 
 /// A broker that takes longer to end a pause is slow or gone.
 const TELL_MAX: Duration = Duration::from_secs(2);
@@ -103,43 +105,15 @@ impl Credential {
     }
 }
 
-/// Sends the query. Returns `None` if the broker does not know it.
-///
-/// # Errors
-/// The broker refuses, or cannot be reached.
-pub async fn ask<T: DeserializeOwned>(
-    admin: &Admin,
-    broker: BrokerId,
-    query: Query,
-) -> Result<Option<T>> {
-    call(admin, broker, &query.text()).await
-}
-
-/// Sends the text of any call, and decodes its result. Returns `None` if the broker does not know the call.
-pub(crate) async fn call<T: DeserializeOwned>(
-    admin: &Admin,
-    broker: BrokerId,
-    text: &str,
-) -> Result<Option<T>> {
-    call_part(admin, broker, text, "").await
-}
-
-/// Like [`call`], for the part of the result that `selection` names. The broker may return more.
-pub(crate) async fn call_part<T: DeserializeOwned>(
-    admin: &Admin,
-    broker: BrokerId,
-    text: &str,
-    selection: &str,
-) -> Result<Option<T>> {
-    let result = match admin.query_kalda_part(broker, text, selection).await {
-        Err(kalda_client::Error::UnsupportedApi { .. }) => return Ok(None),
-        result => result.map_err(Error::about(format!("broker {broker}")))?,
-    };
-    let malformed = |error: serde_json::Error| kalda_client::Error::Protocol(error.to_string());
-    Ok((!result.is_empty())
-        .then(|| serde_json::from_str(&result))
-        .transpose()
-        .map_err(malformed)?)
+questions! {
+    facts() -> Facts = Query::Facts.text();
+    schedule() -> (Schedule, i64) = Query::Schedule.text();
+    credentials() -> Vec<Credential> = Query::Credentials.text();
+    mirror() -> MirrorReport = Query::Mirror.text();
+    paused() -> Vec<String> = Query::Paused.text();
+    reserve(first: Option<i64>, count: i64) -> Option<i64> = Query::Reserve { first, count }.text();
+    creations() -> Creations = Query::Creations.text();
+    consumers(topic: &str) -> Consumers = copies::Query::Consumers(topic.into()).text();
 }
 
 /// The result of work that needs this broker, or `None` as soon as the cluster has fenced the broker. A client would
@@ -168,25 +142,8 @@ pub(crate) async fn while_running<T>(
 /// Lets each broker end a pause. One that refuses or does not respond keeps its pause.
 pub(crate) async fn tell_all(admin: &Admin, query: Query) -> Result<()> {
     for node in admin.nodes().await? {
-        let _unheard = ask::<bool>(&admin.with_timeout(TELL_MAX), node.id, query).await;
+        let _unheard =
+            ask::<bool>(&admin.with_timeout(TELL_MAX), node.id, &Question::new(query.text())).await;
     }
     Ok(())
-}
-
-/// Sends the query to one broker after the other, until one knows it.
-pub(crate) async fn ask_any<T: DeserializeOwned>(admin: &Admin, query: Query) -> Result<Option<T>> {
-    call_any(admin, &query.text()).await
-}
-
-/// The same with the text of any call.
-pub(crate) async fn call_any<T: DeserializeOwned>(admin: &Admin, text: &str) -> Result<Option<T>> {
-    let mut unknown = Ok(None);
-    for node in admin.nodes().await? {
-        match call(admin, node.id, text).await {
-            Ok(None) => {}
-            Err(error) if error.is_retriable() => unknown = Err(error),
-            known => return known,
-        }
-    }
-    unknown
 }

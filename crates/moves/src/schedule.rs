@@ -2,9 +2,10 @@
 
 use kalda_client::Admin;
 use kalda_client::admin::{ConfigResource, ResourceType};
+use kalda_inspect::calls;
 use kalda_inspect::wait::Wait;
 
-use crate::query::{self, Facts, Query, Schedule};
+use crate::query::{self, Facts, Query};
 use crate::{Result, Summary};
 
 /// The schedule and its last result.
@@ -48,7 +49,7 @@ pub async fn wait(admin: &Admin, awaited: Awaited) -> Result<()> {
     loop {
         let mut all = Vec::new();
         for node in admin.nodes().await? {
-            all.extend(query::ask::<(Schedule, i64)>(admin, node.id, Query::Schedule).await?);
+            all.extend(calls::ask(admin, node.id, &query::schedule()).await?);
         }
         // The broker that has passed the settings on has applied them.
         let newest = *newest.get_or_insert(all.iter().map(|(_, end)| *end).max());
@@ -98,7 +99,8 @@ pub async fn status(admin: &Admin) -> Result<Status> {
 pub async fn facts(admin: &Admin) -> Result<Vec<(i32, Facts)>> {
     let mut all = Vec::new();
     for node in admin.nodes().await? {
-        let asked = query::ask(admin, node.id, Query::Facts);
+        let question = query::facts();
+        let asked = calls::ask(admin, node.id, &question);
         let facts = query::while_running(admin, node.id, asked).await.transpose()?;
         all.extend(facts.flatten().map(|facts| (node.id.0, facts)));
     }

@@ -5,12 +5,14 @@ mod recover;
 use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId};
+use kalda_extensions::calls::questions;
 use kalda_extensions::calls::store::{BUSY, Finding, Query, Reply, Task};
+use kalda_inspect::calls;
 use kalda_inspect::wait::Wait;
 
 use crate::Result;
 use crate::error::{refuse, waiting_for};
-use crate::query::{self, while_running};
+use crate::query::while_running;
 use crate::retries::Retries;
 pub(crate) use recover::Given;
 pub use recover::{Recovery, RecoveryOptions};
@@ -109,12 +111,7 @@ pub async fn run(
 }
 
 async fn ask(admin: &Admin, broker: BrokerId, query: &Query) -> Result<Reply> {
-    match query::call(admin, broker, &query.text()).await? {
-        Some(reply) => Ok(reply),
-        None => refuse(format!(
-            "broker {broker} runs Apache Kafka or an earlier release, and lacks this command"
-        )),
-    }
+    Ok(calls::require(admin, broker, &questions::store(query)).await?)
 }
 
 fn failure(broker: BrokerId, reply: Reply) -> String {

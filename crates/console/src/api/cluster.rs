@@ -6,8 +6,9 @@ use std::time::Duration;
 use kalda_client::admin::{LogDir, QuorumDescription, QuorumReplica};
 use kalda_client::{Admin, Error};
 use kalda_extensions::builds;
+use kalda_inspect::calls::from_each;
 use kalda_inspect::health::{
-    BrokerState, HealthReport, all_endpoints, brokers, examine, from_each, is_forbidden,
+    BrokerState, HealthReport, all_endpoints, brokers, examine, is_forbidden,
 };
 use kalda_inspect::partitions::{self, Troubles};
 use kalda_model::{BrokerId, TopicPartition, Tree as _};

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use kalda_client::admin::{ConfigEntry, ConfigResource, ConfigSource, ResourceType};
-use kalda_inspect::health::{all_endpoints, from_each};
+use kalda_inspect::calls::from_each;
+use kalda_inspect::health::all_endpoints;
 use serde_json::{Value, json};
 
 use super::topics::PATIENCE;

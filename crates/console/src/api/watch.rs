@@ -1,11 +1,11 @@
 //! The alerts and the history of all nodes. Each node checks the rights of the user.
 
 use kalda_extensions::calls::node::{NodeQuery, Series, join};
+use kalda_inspect::calls::{Question, ask_each, questions};
 use kalda_inspect::health::all_endpoints;
 use kalda_model::BrokerId;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use tokio::task::JoinSet;
 
 use super::cluster::PATIENCE;
 use super::{Call, Failure};
@@ -16,7 +16,7 @@ type Results<T> = (Vec<(BrokerId, T)>, Vec<i32>);
 /// `GET /api/alerts`
 pub(super) async fn alerts(call: &Call<'_>) -> Result<Value, Failure> {
     let mut all = Vec::new();
-    let (nodes, silent) = query::<Vec<Value>>(call, &NodeQuery::Alerts).await?;
+    let (nodes, silent) = query(call, &questions::rows(&NodeQuery::Alerts)).await?;
     for (node, alerts) in nodes {
         all.extend(alerts.into_iter().map(|mut alert| {
             alert["node"] = json!(node.0);
@@ -28,7 +28,7 @@ pub(super) async fn alerts(call: &Call<'_>) -> Result<Value, Failure> {
 
 /// `GET /api/clients`: the clients of each broker.
 pub(super) async fn clients(call: &Call<'_>) -> Result<Value, Failure> {
-    let (nodes, silent) = query::<Value>(call, &NodeQuery::Clients).await?;
+    let (nodes, silent) = query(call, &questions::clients()).await?;
     let nodes =
         nodes.into_iter().map(|(node, clients)| json!({ "node": node.0, "clients": clients }));
     Ok(json!({ "nodes": nodes.collect::<Vec<_>>(), "silent": silent }))
@@ -37,7 +37,7 @@ pub(super) async fn clients(call: &Call<'_>) -> Result<Value, Failure> {
 /// `GET /api/activity`: what each client has sent and received since the brokers started, and its
 /// connections.
 pub(super) async fn activity(call: &Call<'_>) -> Result<Value, Failure> {
-    let (nodes, silent) = query::<Vec<Value>>(call, &NodeQuery::Activity).await?;
+    let (nodes, silent) = query(call, &questions::rows(&NodeQuery::Activity)).await?;
     // The client id of a broker is its node id.
     let brokers = all_endpoints(&call.admin().with_timeout(PATIENCE)).await?.nodes;
     let brokers = Vec::from_iter(brokers.iter().map(|broker| json!(broker.node.id.to_string())));
@@ -61,33 +61,27 @@ pub(super) async fn history(call: &Call<'_>) -> Result<Value, Failure> {
         (None, Some(group)) => NodeQuery::Group(group.to_owned(), hours),
         (None, None) => NodeQuery::Node(hours),
     };
-    let (nodes, _): Results<Series> = query(call, &wanted).await?;
+    let (nodes, _): Results<Series> = query(call, &questions::history(&wanted)).await?;
     Ok(json!(join(nodes.into_iter().map(|(_, series)| series).collect())))
 }
 
 /// The results of all live nodes. Fails only if no node responds.
 async fn query<T: DeserializeOwned + 'static>(
     call: &Call<'_>,
-    wanted: &NodeQuery,
+    question: &Question<T>,
 ) -> Result<Results<T>, Failure> {
     let admin = call.admin().with_timeout(PATIENCE);
-    let mut jobs = JoinSet::new();
-    for node in admin.nodes().await? {
-        let (admin, wanted) = (admin.clone(), wanted.to_string());
-        jobs.spawn_local(async move { (node.id, admin.query_kalda(node.id, &wanted).await) });
-    }
+    let brokers = admin.endpoints(false).await?.nodes;
     let (mut results, mut silent, mut failure) = (Vec::new(), Vec::new(), None);
-    for (node, result) in jobs.join_all().await {
+    for (node, result) in ask_each(&admin, &brokers, question).await {
         match result {
-            // That of Apache Kafka is empty.
-            Ok(result) => results.extend(serde_json::from_str(&result).ok().map(|it| (node, it))),
+            Ok(result) => results.extend(result.map(|it| (node, it))),
             Err(error) => {
                 silent.push(node.0);
                 failure = Some(error);
             }
         }
     }
-    silent.sort_unstable();
     match failure {
         Some(error) if results.is_empty() => Err(error.into()),
         _ => Ok((results, silent)),

@@ -39,16 +39,12 @@ pub enum Query {
     RefusedLocations,
 }
 
-impl Query {
-    /// Reads what follows the [`PREFIX`].
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        serde_json::from_str(text).ok()
-    }
-
-    /// The text of the request.
-    #[must_use]
-    pub fn text(self) -> String {
-        format!("{PREFIX}{}", serde_json::json!(self))
-    }
+/// The part of the reply to [`Query::Facts`] that says who may use a topic without ACLs.
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub struct DefaultAccess {
+    /// `allow.everyone.if.no.acl.found`
+    #[serde(default)]
+    pub is_open_by_default: bool,
 }
+
+json_query!(Query);

@@ -28,11 +28,11 @@ pub mod erase;
 pub mod events;
 pub mod losses;
 pub mod node;
+pub mod questions;
 pub mod queue;
 pub mod store;
 pub mod usage;
 
-use kalda_records::erase::KeyMark;
 use node::{CONTROLLERS_QUERY, NodeQuery};
 
 /// A call has one name of Kafka's protocol at most, unless it is for the registry.
@@ -106,18 +106,6 @@ pub enum Right<'a> {
     WatchErasure(&'a str),
     /// The handler checks each topic or subject, because only it knows them.
     OfEachItem,
-}
-
-/// The text of [`Call::Find`].
-#[must_use]
-pub fn find(hash: u32, topic: &str) -> String {
-    format!("{FIND_PREFIX}{hash} {topic}")
-}
-
-/// The text of [`Call::Find`] for a [`KeyMark`].
-#[must_use]
-pub fn find_mark(mark: KeyMark, topic: &str) -> String {
-    format!("{MARK_PREFIX}{} {topic}", mark.hash())
 }
 
 impl<'a> Call<'a> {
@@ -296,9 +284,13 @@ mod tests {
 
     #[test]
     fn other_texts_are_no_calls() {
-        for text in
-            ["", "weather", "keys x t", r#"backup "Later""#, &find(7, &"t".repeat(BYTES_MAX))]
-        {
+        for text in [
+            "",
+            "weather",
+            "keys x t",
+            r#"backup "Later""#,
+            &questions::without_key(7, &"t".repeat(BYTES_MAX)).text,
+        ] {
             assert_eq!(Call::parse(text), None);
         }
     }

@@ -131,13 +131,6 @@ impl NodeQuery {
     pub fn parse(text: &str) -> Option<Self> {
         serde_json::from_str(text).ok()
     }
-
-    /// The clock of a node, in milliseconds since 1970, from its result for [`Self::Node`].
-    #[must_use]
-    pub fn clock_ms(result: &str) -> Option<i64> {
-        let series: Series = serde_json::from_str(result).ok()?;
-        series.get(CLOCK)?.first().map(|(at, _)| *at)
-    }
 }
 
 impl fmt::Display for NodeQuery {
@@ -251,7 +244,5 @@ mod tests {
         let query = NodeQuery::Group("a\"b".to_owned(), 6);
         assert_eq!(NodeQuery::parse(&query.to_string()), Some(query));
         assert_eq!(NodeQuery::parse("\"weather\""), None);
-        assert_eq!(NodeQuery::clock_ms(r#"{"clock":[[17,0.0]],"disk":[]}"#), Some(17));
-        assert_eq!(NodeQuery::clock_ms(""), None);
     }
 }

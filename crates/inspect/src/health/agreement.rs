@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_client::admin::{BrokerEndpoint, QuorumReplica};
-use kalda_extensions::state::life::{self, Life};
+use kalda_extensions::state::life::Life;
 use kalda_model::Tree as _;
 use tokio::time::timeout;
 
-use super::{BrokerState, ClusterState, from_each};
+use super::{BrokerState, ClusterState};
+use crate::calls::from_each;
+use crate::calls::{self, questions};
 
 /// What to do about a disagreement.
 pub const FIX: &str = "Check the addresses. If they are right, look for nodes that have started without their volumes: docs/recovery.md#nodes-have-different-histories";
@@ -65,11 +67,11 @@ pub(super) async fn disagreements(
 async fn ask(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Witness> {
     let lives = from_each(brokers, |id| {
         let admin = admin.clone();
-        async move { timeout(PATIENCE, admin.query_kalda(id, life::QUERY)).await.ok()?.ok() }
+        async move { timeout(PATIENCE, calls::ask(&admin, id, &questions::life())).await.ok()?.ok()?? }
     });
-    let witnesses = lives.await.into_iter().filter_map(|(id, text)| {
+    let witnesses = lives.await.into_iter().filter_map(|(id, life)| {
         let address = brokers.iter().find(|it| it.node.id == id)?.node.address.to_string();
-        Some(Witness { address, life: Life::parse(&text?)? })
+        Some(Witness { address, life: life? })
     });
     witnesses.collect()
 }

@@ -2,22 +2,21 @@
 //!
 //! A broker that does not respond is an alert itself. A failed request is never good news.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use kalda_client::admin::BrokerEndpoint;
 use kalda_client::{Admin, Error};
-use kalda_extensions::calls::backup::Query;
 use kalda_extensions::calls::losses::ALERT as LOST_RECORDS;
 use kalda_extensions::calls::node::{
     COORDINATOR_MEMORY, CoordinatorMemory, DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW, FewInodes,
     NodeQuery, RefusedConnection, SlowDisk,
 };
-use kalda_extensions::jobs::{self, JobStatus};
-use kalda_model::{BrokerId, CollectTree as _, Tree as _};
+use kalda_extensions::jobs::{self};
+use kalda_model::{BrokerId, Tree as _};
 use serde_json::{Value, json};
-use tokio::task::JoinSet;
 
 use super::cause;
+use crate::calls::{ask, from_each, questions, replies};
 
 /// Alerts about the current state, which the report contains already.
 const CURRENT: &[&str] = &[
@@ -39,39 +38,26 @@ const DISK_FULL: &str = "DiskFull";
 /// The rule of certificates that expire soon or have expired.
 const CERTIFICATE: &str = "CertificateExpiry";
 
-/// Asks all live brokers at once, because one that does not respond takes the whole timeout.
-pub async fn from_each<T, F>(
-    brokers: &[BrokerEndpoint],
-    ask: impl Fn(BrokerId) -> F,
-) -> BTreeMap<BrokerId, T>
-where
-    T: Send + 'static,
-    F: Future<Output = T> + Send + 'static,
-{
-    let mut asked = JoinSet::new();
-    for id in brokers.iter().filter(|it| !it.is_fenced).map(|it| it.node.id) {
-        let result = ask(id);
-        asked.spawn(async move { (id, result.await) });
-    }
-    asked.join_all().await.into_iter().collect_tree()
-}
-
 /// Requests the alerts of all live brokers. Apache Kafka has none.
 pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Value> {
     let results = from_each(brokers, |id| {
         let admin = admin.clone();
         async move {
-            let alerts = admin.query_kalda(id, &NodeQuery::Alerts.to_string()).await?;
-            let short = admin.query_kalda(id, &NodeQuery::ShortDisks.to_string()).await?;
-            let few = admin.query_kalda(id, &NodeQuery::FewInodes.to_string()).await?;
-            let alerts = with_few_inodes(with_short_disks(parse(&alerts), &short), id, &few);
+            let mut alerts =
+                ask(&admin, id, &questions::rows(&NodeQuery::Alerts)).await?.unwrap_or_default();
+            alerts.retain(is_past);
+            let short = ask(&admin, id, &questions::short_disks()).await?.unwrap_or_default();
+            let few = ask(&admin, id, &questions::few_inodes()).await?.unwrap_or_default();
+            let alerts = with_few_inodes(with_short_disks(alerts, short), id, few);
             let lost = super::losses::alerts(&admin, id).await?;
-            let refusing = NodeQuery::RefusingPartitions.to_string();
-            let refusing = refused_producers(id, &admin.query_kalda(id, &refusing).await?);
-            let refused = admin.query_kalda(id, &NodeQuery::RefusedConnection.to_string()).await?;
-            let memory = admin.query_kalda(id, &NodeQuery::CoordinatorMemory.to_string()).await?;
-            let refusing = refusing.into_iter().chain(refused_connection(id, &refused));
-            let refusing = refusing.chain(coordinator_memory(id, &memory));
+            let count = ask(&admin, id, &questions::refusing_partitions())
+                .await?
+                .filter(|count| *count > 0);
+            let refused = ask(&admin, id, &questions::refused_connection()).await?.flatten();
+            let memory = ask(&admin, id, &questions::coordinator_memory()).await?.flatten();
+            let refusing = count.map(|count| refused_producers(id, count)).into_iter();
+            let refusing = refusing.chain(refused.map(|refused| refused_connection(id, refused)));
+            let refusing = refusing.chain(memory.map(|memory| coordinator_memory(id, &memory)));
             Ok([Vec::from_iter(refusing), alerts, lost].concat())
         }
     });
@@ -95,24 +81,14 @@ pub(super) async fn blocked_work(admin: &Admin, brokers: &[BrokerEndpoint]) -> V
 
 /// A sentence for each broker that does not allow what the backups or the mirror use, as after its disks were replaced.
 async fn refused_locations(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<String> {
-    let results = from_each(brokers, |id| {
-        let admin = admin.clone();
-        async move { admin.query_kalda(id, &Query::RefusedLocations.text()).await }
-    });
-    let refusal = |result: String| serde_json::from_str::<String>(&result).ok();
-    let refusals = results.await.into_values().flatten().filter_map(refusal);
+    let refusals =
+        replies(admin, brokers, &questions::refused_locations()).await.into_values().flatten();
     refusals.map(|why| format!("the scheduled backups or the mirror cannot run: {why}")).collect()
 }
 
 /// Names the topics that refuse producers until a restore has filled them.
 async fn closed_topics(admin: &Admin, brokers: &[BrokerEndpoint]) -> Option<String> {
-    let results = from_each(brokers, |id| {
-        let admin = admin.clone();
-        async move { admin.query_kalda(id, jobs::QUERY).await }
-    });
-    let parse =
-        |result: String| serde_json::from_str::<Vec<JobStatus>>(&result).unwrap_or_default();
-    let all = results.await.into_values().flatten().flat_map(parse);
+    let all = replies(admin, brokers, &questions::jobs()).await.into_values().flatten();
     let closed = BTreeSet::of(all.filter(|it| it.kind == jobs::RESTORE).filter_map(|it| it.topic));
     (!closed.is_empty()).then(|| {
         format!(
@@ -124,13 +100,9 @@ async fn closed_topics(admin: &Admin, brokers: &[BrokerEndpoint]) -> Option<Stri
 
 /// An alert for each slow disk. Every broker knows them, so it does not matter if one cannot respond.
 async fn slow_disks(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Value> {
-    let results = from_each(brokers, |id| {
-        let admin = admin.clone();
-        async move { admin.query_kalda(id, &NodeQuery::SlowDisks.to_string()).await }
-    });
-    let known = |result: String| serde_json::from_str::<Vec<SlowDisk>>(&result).unwrap_or_default();
-    let disks: BTreeSet<SlowDisk> =
-        results.await.into_values().flatten().flat_map(known).collect_tree();
+    let disks = BTreeSet::of(
+        replies(admin, brokers, &questions::slow_disks()).await.into_values().flatten(),
+    );
     let alert = |SlowDisk { node, path }| {
         let text = format!("the disk of {path} on node {node} {DISK_IS_SLOW}");
         json!({"rule": DISK_SLOW, "subject": path, "isCritical": false, "text": text, "command": "doctor"})
@@ -138,16 +110,13 @@ async fn slow_disks(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Value> {
     disks.into_iter().map(alert).collect()
 }
 
-fn parse(result: &str) -> Vec<Value> {
-    // Apache Kafka returns an empty text.
-    let all: Vec<Value> = serde_json::from_str(result).unwrap_or_default();
-    let is_past = |alert: &Value| alert["rule"].as_str().is_some_and(|it| !CURRENT.contains(&it));
-    all.into_iter().filter(is_past).collect()
+fn is_past(alert: &Value) -> bool {
+    alert["rule"].as_str().is_some_and(|rule| !CURRENT.contains(&rule))
 }
 
 /// Marks the alert of each disk that refuses producers. Adds it if the broker has not raised it yet.
-fn with_short_disks(mut alerts: Vec<Value>, short: &str) -> Vec<Value> {
-    for path in serde_json::from_str::<Vec<String>>(short).unwrap_or_default() {
+fn with_short_disks(mut alerts: Vec<Value>, short: Vec<String>) -> Vec<Value> {
+    for path in short {
         let mut alert = take_disk_alert(&mut alerts, &path);
         alert["text"] = format!("the disk of {path} {DISK_IS_SHORT}").into();
         (alert["isCritical"], alert["refusesProducers"]) = (true.into(), true.into());
@@ -157,8 +126,8 @@ fn with_short_disks(mut alerts: Vec<Value>, short: &str) -> Vec<Value> {
 }
 
 /// The same for each disk that runs out of inodes. Its text names them as the cause.
-fn with_few_inodes(mut alerts: Vec<Value>, broker: BrokerId, few: &str) -> Vec<Value> {
-    for disk in serde_json::from_str::<Vec<FewInodes>>(few).unwrap_or_default() {
+fn with_few_inodes(mut alerts: Vec<Value>, broker: BrokerId, few: Vec<FewInodes>) -> Vec<Value> {
+    for disk in few {
         let FewInodes { path, free, total, refuses_logs } = disk;
         let mut alert = take_disk_alert(&mut alerts, &path);
         let outcome = match (alert["refusesProducers"] == true, refuses_logs) {
@@ -183,41 +152,41 @@ fn take_disk_alert(alerts: &mut Vec<Value>, path: &str) -> Value {
 }
 
 /// The alert of a broker whose partitions take no new producer ids. `count` is its number of them.
-fn refused_producers(broker: BrokerId, count: &str) -> Option<Value> {
-    let count = count.parse::<usize>().ok().filter(|count| *count > 0)?;
-    Some(json!({
+fn refused_producers(broker: BrokerId, count: usize) -> Value {
+    json!({
         "rule": "ProducerIds",
         "subject": broker.to_string(),
         "isCritical": true,
         "refusesProducers": true,
         "text": format!("{count} partition(s) on broker {broker} refuse new producers, because producer ids use all of producer.state.max.bytes"),
         "command": "doctor",
-    }))
+    })
 }
 
 /// The alert of a broker that has little or no memory left for new groups and transactional ids.
-fn coordinator_memory(broker: BrokerId, result: &str) -> Option<Value> {
-    let memory: CoordinatorMemory = serde_json::from_str(result).ok()?;
-    Some(json!({
+fn coordinator_memory(broker: BrokerId, memory: &CoordinatorMemory) -> Value {
+    json!({
         "rule": COORDINATOR_MEMORY,
         "subject": broker.to_string(),
         "isCritical": memory.is_full(),
         "text": format!("broker {broker} {memory}"),
         "command": "doctor",
-    }))
+    })
 }
 
 /// The alert of a broker at a limit of connections. One client at its own limit does not degrade the cluster.
-fn refused_connection(broker: BrokerId, result: &str) -> Option<Value> {
-    let RefusedConnection { reason, only_from } = serde_json::from_str(result).ok()?;
+fn refused_connection(
+    broker: BrokerId,
+    RefusedConnection { reason, only_from }: RefusedConnection,
+) -> Value {
     let from = only_from.as_ref().map(|address| format!(" from {address}")).unwrap_or_default();
-    Some(json!({
+    json!({
         "rule": CONNECTION_LIMIT,
         "subject": broker.to_string(),
         "isCritical": only_from.is_none(),
         "text": format!("broker {broker} refuses connections{from}: {reason}"),
         "command": "top --sort connections",
-    }))
+    })
 }
 
 fn unreachable(broker: &BrokerEndpoint, error: &Error) -> Value {
@@ -286,7 +255,7 @@ mod tests {
 
     #[test]
     fn alerts_about_the_current_state_are_left_out() {
-        assert_eq!(parse(r#"[{"rule":"UnderMinIsr"},{"rule":"DiskFull"}]"#).len(), 1);
-        assert_eq!(parse("").len(), 0);
+        assert!(!is_past(&json!({ "rule": "UnderMinIsr" })));
+        assert!(is_past(&json!({ "rule": "DiskFull" })));
     }
 }

@@ -8,7 +8,7 @@ use kalda_client::Admin;
 use kalda_client::admin::BrokerEndpoint;
 use kalda_model::{BrokerId, CollectTree as _};
 
-use super::from_each;
+use crate::calls::from_each;
 
 /// The state of a registered broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -8,6 +8,7 @@ use kalda_model::BrokerId;
 use serde_json::{Value, json};
 
 use super::some_of;
+use crate::calls::{self, questions};
 
 /// The losses of a broker as alerts, one for each cause. Unlike the broker's own alert, they come at once.
 pub(super) async fn alerts(admin: &Admin, broker: BrokerId) -> kalda_client::Result<Vec<Value>> {
@@ -40,9 +41,6 @@ pub(super) async fn alerts(admin: &Admin, broker: BrokerId) -> kalda_client::Res
 /// # Errors
 /// The cluster refuses, or does not respond.
 pub async fn ask(admin: &Admin, broker: BrokerId, query: &Query) -> kalda_client::Result<Reply> {
-    Ok(match &*admin.query_kalda(broker, &query.text()).await? {
-        // Apache Kafka and earlier releases remember no losses.
-        "" => Ok(Vec::new()),
-        text => serde_json::from_str(text).unwrap_or_else(|error| Err(error.to_string())),
-    })
+    // Apache Kafka and earlier releases remember no losses.
+    Ok(calls::ask(admin, broker, &questions::losses(query)).await?.unwrap_or(Ok(Vec::new())))
 }

@@ -18,7 +18,6 @@ use kalda_protocol::ErrorCode;
 use serde_json::Value;
 
 use crate::partitions::{self, Moves};
-pub use alerts::from_each;
 pub use brokers::BrokerState;
 pub use report::{Health, HealthReport, lag_reason, voter_trouble};
 

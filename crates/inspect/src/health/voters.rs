@@ -1,14 +1,13 @@
 //! Whether the quorum would survive the stop of a node, for `cluster health` and `doctor`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kalda_client::admin::{BrokerEndpoint, QuorumDescription, QuorumReplica};
 use kalda_client::{Admin, Result};
-use kalda_extensions::calls::node::CONTROLLERS_QUERY;
 use kalda_model::{BrokerId, CollectTree as _};
 
-use super::from_each;
+use crate::calls::{questions, replies};
 use crate::polling::Polling;
 
 /// The time without a fetch after which a node does not count as running.
@@ -25,15 +24,7 @@ pub(super) async fn outsiders(
 ) -> Vec<BrokerId> {
     let observers: BTreeSet<_> = running_observers(quorum).map(|it| it.id).collect_tree();
     let asked = if observers.is_empty() { &[] } else { brokers };
-    let lists = from_each(asked, |id| {
-        let admin = admin.clone();
-        async move {
-            let result = admin.query_kalda(id, CONTROLLERS_QUERY).await.ok()?;
-            serde_json::from_str::<Vec<i32>>(&result).ok()
-        }
-    });
-    let lists: BTreeMap<_, _> =
-        lists.await.into_iter().filter_map(|(id, it)| Some((id, it?))).collect_tree();
+    let lists = replies(admin, asked, &questions::controllers()).await;
     let is_controller = |id: &BrokerId| match lists.get(id) {
         Some(own) => own.contains(&id.0),
         None => lists.values().any(|it| it.contains(&id.0)),

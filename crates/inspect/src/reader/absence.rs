@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, Error};
-use kalda_extensions::calls;
 use kalda_model::CollectTree as _;
 use kalda_records::erase::{KeyMark, key_hash};
+
+use crate::calls::{ask, questions};
 
 /// After this time, the partitions of a leader are read without its index.
 const QUERY_WAIT: Duration = Duration::from_secs(20);
@@ -33,17 +34,14 @@ impl Absence {
         let mut leaders: BTreeSet<i32> =
             topic.partitions.iter().filter_map(|it| it.leader).collect_tree();
         let mut common = None::<Self>;
-        let of_keys = keys.iter().map(|key| calls::find(key_hash(key), &topic.name));
-        let of_marks = marks.iter().map(|mark| calls::find_mark(*mark, &topic.name));
+        let of_keys = keys.iter().map(|key| questions::without_key(key_hash(key), &topic.name));
+        let of_marks = marks.iter().map(|mark| questions::without_mark(*mark, &topic.name));
         for query in Vec::from_iter(of_keys.chain(of_marks)) {
             let mut own = Self::default();
             for leader in leaders.clone() {
-                let asked =
-                    tokio::time::timeout(QUERY_WAIT, admin.query_kalda(BrokerId(leader), &query));
+                let asked = tokio::time::timeout(QUERY_WAIT, ask(admin, BrokerId(leader), &query));
                 match asked.await {
-                    Ok(Ok(text)) => {
-                        own.0.append(&mut serde_json::from_str(&text).unwrap_or_default())
-                    }
+                    Ok(Ok(ranges)) => own.0.extend(ranges.into_iter().flatten()),
                     _ => _ = leaders.remove(&leader),
                 }
             }

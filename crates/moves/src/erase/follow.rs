@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use kalda_client::{Admin, Boxed, BrokerId, OffsetSpec, TopicPartition};
 use kalda_env::Rng;
+use kalda_extensions::calls::questions;
+use kalda_inspect::calls;
 use kalda_inspect::wait::Wait;
 use kalda_model::CollectTree as _;
 
 use super::{Bound, ErasurePlace, ErasureTarget, Kind, Mirrors, Order, Query, Reply, SetAside};
 use crate::error::{refuse, waiting_for};
-use crate::query;
 use crate::retries::Retries;
 use crate::{Error, Result};
 
@@ -176,7 +177,7 @@ pub async fn withdraw(admin: &Admin, topic: &str, id: u64) -> Result<()> {
 /// # Errors
 /// The cluster refuses, or does not respond.
 pub async fn mirrors(admin: &Admin, topic: &str) -> Result<Option<Mirrors>> {
-    match query::call_any(admin, &Query::Mirrors.text(topic)).await? {
+    match calls::ask_any(admin, &questions::erase(topic, &Query::Mirrors)).await? {
         Some(Reply::Mirrors(mirrors)) => Ok(Some(mirrors)),
         Some(Reply::Refused(why)) => refuse(why),
         _ => Ok(None),
@@ -194,8 +195,8 @@ async fn try_ask(
     topic: &str,
     query: &Query,
 ) -> Result<Option<Reply>> {
-    let query = query.text(topic);
-    let asked = tokio::time::timeout(RESPONSE_MAX, query::call(admin, broker, &query)).await;
+    let query = questions::erase(topic, query);
+    let asked = tokio::time::timeout(RESPONSE_MAX, calls::ask(admin, broker, &query)).await;
     match asked.map_err(|_| waiting_for(format!("broker {broker}")))?? {
         Some(Reply::Refused(why)) => refuse(why),
         reply => Ok(reply),
@@ -203,9 +204,7 @@ async fn try_ask(
 }
 
 fn unable<T>(broker: BrokerId) -> Result<T> {
-    refuse(format!(
-        "broker {broker} cannot erase records: it runs Apache Kafka or an earlier release of Kalda"
-    ))
+    Err(calls::unknown_to(format_args!("broker {broker}")).into())
 }
 
 async fn ask_any(admin: &Admin, topic: &str, query: &Query) -> Result<Reply> {

@@ -9,8 +9,9 @@ use std::time::Duration;
 use kalda_client::OffsetSpec::Latest;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, TopicPartition, Uuid};
-use kalda_extensions::calls::copies::Query;
-use kalda_extensions::state::ledger::{Entry, Follower, Ledger};
+use kalda_extensions::calls::questions;
+use kalda_extensions::state::ledger::Entry;
+use kalda_inspect::calls;
 use kalda_inspect::wait::Wait;
 use kalda_model::CollectTree as _;
 use tokio::time::Instant;
@@ -22,7 +23,6 @@ use super::{Clusters, Problem, holds, source};
 use crate::Result;
 use crate::erase::{self, Bound, ErasureReport, ErasureTarget, Order};
 use crate::error::{refuse, waiting_for};
-use crate::query;
 
 /// Longer than a fetch from before an erasure can be on its way. Later fetches lack the records.
 const FETCH_MAX: Duration = Duration::from_secs(45);
@@ -58,12 +58,11 @@ impl Erasures {
         Clusters { source, target }: Clusters<'_>,
         new: impl Iterator<Item = &TopicDescription>,
     ) -> Result<()> {
-        let query = Query::Erasures(self.read.unwrap_or(0)).text();
-        let Some(ledger) = source::ask::<Ledger>(source, &query).await? else { return Ok(()) };
+        let query = questions::erasures_after(self.read.unwrap_or(0));
+        let Some(ledger) = source::ask(source, &query).await? else { return Ok(()) };
         if self.read.is_none() {
-            let query = Query::Followed(holds::copier(target).await?).text();
-            for follower in source::ask::<Vec<Follower>>(source, &query).await?.unwrap_or_default()
-            {
+            let query = questions::followed(holds::copier(target).await?);
+            for follower in source::ask(source, &query).await?.unwrap_or_default() {
                 let followed =
                     Followed { sequence: follower.sequence.unwrap_or(0), ..Followed::default() };
                 self.topics.insert(follower.topic_id, followed);
@@ -85,10 +84,10 @@ impl Erasures {
 
     /// Returns when the source has an entry that is not read yet. Never, if the source cannot tell.
     pub(super) async fn until_new(&self, source: &Admin, wait: &mut Wait) {
-        let query = Query::Erasures(self.read.unwrap_or(0)).text();
+        let query = questions::erasures_after(self.read.unwrap_or(0));
         wait.restart();
         while self.are_known()
-            && let Ok(Some(ledger)) = query::call_any::<Ledger>(source, &query).await
+            && let Ok(Some(ledger)) = calls::ask_any(source, &query).await
         {
             if Some(ledger.last_sequence) > self.read {
                 return;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use kalda_client::{Admin, TopicPartition, Uuid};
 use kalda_extensions::state::hold::ERASURES;
 use kalda_extensions::state::mirror::is_copy;
+use kalda_inspect::calls;
 use kalda_inspect::wait::Wait;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
@@ -16,11 +17,11 @@ use tokio::time::{sleep, timeout};
 use super::plan::{STATE, cluster_id};
 use super::requests::{Topics, partitions};
 use super::topics::{Changes, TargetTopics};
-use super::{Host, MirrorPlan, MirrorReport};
+use super::{Host, MirrorPlan};
 use crate::Result;
 use crate::hold::{Hold, Needs};
 use crate::leaders::Offsets;
-use crate::query::{self, Query};
+use crate::query::{self};
 
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long the end of a mirror waits for the release. Otherwise the holds expire.
@@ -125,7 +126,8 @@ pub(super) async fn await_release(target: &Admin) {
     let mut wait = Wait::start();
     let waiting = async {
         for node in target.nodes().await.unwrap_or_default() {
-            let ask = || query::ask::<MirrorReport>(target, node.id, Query::Mirror);
+            let question = query::mirror();
+            let ask = || calls::ask(target, node.id, &question);
             while ask().await.ok().flatten().is_some_and(|it| it.is_holding) {
                 wait.until_event(target).await;
             }

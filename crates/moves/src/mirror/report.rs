@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::Admin;
+use kalda_inspect::calls;
 use kalda_inspect::wait::Wait;
 use kalda_model::Tree as _;
 use serde::{Deserialize, Serialize};
@@ -115,7 +116,8 @@ pub async fn status(target: &Admin) -> Result<Status> {
     let (mut problems, mut losses) = (Vec::new(), Vec::new());
     for node in &nodes {
         let at_broker = |text: &str| Problem::general(format!("broker {}: {text}", node.id));
-        let asked = query::ask::<MirrorReport>(target, node.id, Query::Mirror);
+        let question = query::mirror();
+        let asked = calls::ask(target, node.id, &question);
         let Some(response) = query::while_running(target, node.id, asked).await else { continue };
         match response {
             Ok(Some(report)) if report.plan.as_ref() == Some(&plan) => {
@@ -128,7 +130,7 @@ pub async fn status(target: &Admin) -> Result<Status> {
             Ok(Some(_)) => is_late = true,
             Ok(None) => problems.push(at_broker("it runs Apache Kafka or an earlier release")),
             Err(error) if error.is_retriable() => problems.push(at_broker(&error.to_string())),
-            Err(error) => return Err(error),
+            Err(error) => return Err(error.into()),
         }
     }
     let has_begun = !is_late && !(surveys.is_empty() && problems.is_empty());

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use kalda_client::Admin;
-use kalda_extensions::state::life::{self, Life, Relation, Stamp};
+use kalda_extensions::state::life::{Relation, Stamp};
+use kalda_inspect::calls::Question;
+use kalda_inspect::calls::questions;
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 use serde::de::DeserializeOwned;
 
@@ -12,7 +14,7 @@ use super::progress::Progress;
 use super::{Clusters, MirrorPlan};
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::any_broker;
-use crate::query::{Facts, Query};
+use crate::query::Facts;
 use crate::retries::Retries;
 use crate::{Notes, Result, cluster_state};
 
@@ -28,7 +30,10 @@ pub(super) async fn check_identity(clusters: Clusters<'_>, plan: &MirrorPlan) ->
         return refuse(format!("{} belongs to the cluster {found}, not to {wanted}", plan.servers));
     }
     if let Some(stamp) = Progress::read(clusters.target).await?.stamp
-        && ask::<Life>(clusters.source, life::QUERY).await?.is_some_and(|it| it.id != stamp.life)
+        && ask(clusters.source, &questions::life())
+            .await?
+            .flatten()
+            .is_some_and(|it| it.id != stamp.life)
     {
         return refuse(format!(
             "the source has its old cluster id, but has started on empty disks; {ADVICE}"
@@ -44,7 +49,7 @@ pub(super) async fn check_identity(clusters: Clusters<'_>, plan: &MirrorPlan) ->
 pub(super) async fn check_history(source: &Admin, known: Option<&Stamp>) -> Result<Option<Stamp>> {
     let mut retries = Retries::new(LAG_MAX).until_event(source);
     loop {
-        let Some(life) = ask::<Life>(source, life::QUERY).await? else { return Ok(None) };
+        let Some(life) = ask(source, &questions::life()).await?.flatten() else { return Ok(None) };
         let relation = known.map_or(Relation::Past, |it| life.relation_to(it));
         if relation == Relation::Past {
             return Ok(Some(life.stamp()));
@@ -57,7 +62,7 @@ pub(super) async fn check_history(source: &Admin, known: Option<&Stamp>) -> Resu
 
 /// Empty if the source does not tell them.
 pub(super) async fn facts(source: &Admin) -> Result<Facts> {
-    Ok(ask(source, &Query::Facts.text()).await?.unwrap_or_default())
+    Ok(ask(source, &crate::query::facts()).await?.unwrap_or_default())
 }
 
 /// What is wrong if the mirror is meant to copy all topics, and is known to miss some.
@@ -81,9 +86,13 @@ pub(super) async fn hidden_topics(
     Ok(None)
 }
 
-/// Sends one of Kalda's calls. Unlike [`crate::query::ask_any`], it does not wait for a broker that has just failed.
-pub(super) async fn ask<T: DeserializeOwned>(source: &Admin, text: &str) -> Result<Option<T>> {
-    let request = DescribeClusterRequest { kalda_query: text.to_owned(), ..Default::default() };
+/// Sends one of Kalda's calls. Unlike [`kalda_inspect::calls::ask_any`], it does not wait for a broker that has just failed.
+pub(super) async fn ask<T: DeserializeOwned>(
+    source: &Admin,
+    question: &Question<T>,
+) -> Result<Option<T>> {
+    let request =
+        DescribeClusterRequest { kalda_query: question.text.clone(), ..Default::default() };
     let response = match any_broker(source).await?.call(&request).await {
         Err(kalda_client::Error::UnsupportedApi { .. }) => return Ok(None),
         response => response?,

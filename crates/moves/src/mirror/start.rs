@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{AlterOp, NewTopic};
 use kalda_client::{Admin, BrokerId, ErrorCode};
+use kalda_inspect::calls;
 use kalda_inspect::schemas::copy::{OtherRegistry, Plan};
 use kalda_protocol::messages::init_producer_id::InitProducerIdRequest;
 
@@ -11,12 +12,12 @@ use super::access::Access;
 use super::plan::cluster_id;
 use super::requests::{self, Topics, Wait};
 use super::topics::{self, Planner, TargetTopics};
-use super::{Clusters, MirrorPlan, MirrorReport, Problem, ProducerIds, progress, schemas, source};
+use super::{Clusters, MirrorPlan, Problem, ProducerIds, progress, schemas, source};
 use crate::batches::Position;
 use crate::error::refuse;
 use crate::leaders::any_broker;
 use crate::locations::{Granting, ensure_allowed};
-use crate::query::{self, Facts, Query};
+use crate::query::{self};
 use crate::{Error, Notes, Result, producer_ids};
 
 /// How many more producer ids the source may give out during the mirror.
@@ -140,7 +141,7 @@ async fn refused(target: &Admin, topics: &[NewTopic]) -> Vec<Problem> {
 /// Any other broker would let producers write to a mirrored topic.
 async fn check_brokers(target: &Admin) -> Result<()> {
     for node in target.nodes().await? {
-        if query::ask::<MirrorReport>(target, node.id, Query::Mirror).await?.is_none() {
+        if calls::ask(target, node.id, &query::mirror()).await?.is_none() {
             return refuse(format!(
                 "broker {} cannot run a mirror: it runs Apache Kafka or an earlier release",
                 node.id
@@ -192,7 +193,7 @@ async fn reserve(clusters: Clusters<'_>, notes: Notes<'_>) -> Result<ProducerIds
 /// About the highest producer id of the source, or 0 if it does not tell. It is far from 0 only in
 /// a cluster that was the target of a mirror.
 async fn ids_in_use(source: &Admin) -> i64 {
-    if let Ok(Some(facts)) = query::ask_any::<Facts>(source, Query::Facts).await
+    if let Ok(Some(facts)) = calls::ask_any(source, &query::facts()).await
         && facts.next_producer_id > 0
     {
         return facts.next_producer_id;

@@ -7,16 +7,17 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
 use kalda_client::{Admin, TopicPartition};
-use kalda_extensions::calls::copies::Query;
+use kalda_extensions::calls::questions;
 use kalda_extensions::state::ledger::Ledger;
+use kalda_inspect::calls;
 use kalda_model::{LeaderEpoch, Offset};
 use kalda_records::erase::{self, Erased, Selection, key_hash};
 use kalda_records::{BatchView, RecordView};
 
 use super::Shortfall;
+use crate::Result;
 use crate::erase::ErasureTarget;
 use crate::manifest::Topic;
-use crate::{Result, query};
 
 /// The erased records of the restored partitions.
 #[derive(Debug, Default)]
@@ -48,7 +49,7 @@ impl Erasures {
         topics: &[Restoring<'_>],
         time_ms: i64,
     ) -> Result<(Self, Vec<Shortfall>)> {
-        let ledger = query::call_any(admin, &Query::Erasures(0).text()).await?;
+        let ledger = calls::ask_any(admin, &questions::erasures_after(0)).await?;
         Ok(Self::of(&ledger.unwrap_or_default(), topics, time_ms))
     }
 

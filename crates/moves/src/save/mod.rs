@@ -23,6 +23,7 @@ use std::time::Duration;
 use kalda_client::Boxed;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
+use kalda_inspect::calls;
 use kalda_model::CollectTree as _;
 use kalda_protocol::messages::create_partitions::STAGING_PREFIX;
 use parking_lot::Mutex;
@@ -33,7 +34,7 @@ use crate::hold::{Hold, Needs};
 use crate::leaders::{Leaders, Offsets};
 use crate::manifest::{Lack, Manifest, OFFSETS_TOPIC, Partition, Topic};
 use crate::owner::Owner;
-use crate::query::{self, Creations, Credential, Query};
+use crate::query::{self, Credential};
 use crate::restore::marks;
 use crate::retries::Retries;
 use crate::{Notes, Repository, Result, Selection, Summary, topic_settings};
@@ -418,7 +419,7 @@ async fn date(admin: &Admin, topics: &mut [Topic], outset: &Outset, time_ms: i64
     }
     // A restore does without the times, so no failure counts.
     for node in admin.nodes().await.unwrap_or_default() {
-        let told = query::ask::<Creations>(admin, node.id, Query::Creations).await;
+        let told = calls::ask(admin, node.id, &query::creations()).await;
         for (id, index, time_ms) in told.ok().flatten().unwrap_or_default() {
             if let Some(known) = undated.get_mut(&(id, index)) {
                 **known = Some(known.map_or(time_ms, |known| known.min(time_ms)));

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use kalda_client::admin::TransactionDescription;
 use kalda_client::{Admin, ErrorCode};
+use kalda_inspect::calls;
 use kalda_protocol::messages::describe_transactions::DescribeTransactionsRequest;
 
 use super::TRANSACTIONS_TOPIC;
 use super::readable::Readable;
 use crate::error::{refuse, waiting_for};
-use crate::query::{self, Facts, Query};
+use crate::query::{self, Facts};
 use crate::retries::Retries;
 use crate::{Error, Notes, Result};
 
@@ -62,7 +63,7 @@ pub(super) async fn choose(readable: &mut Readable, notes: Notes<'_>) -> Result<
 async fn clocks(admin: &Admin) -> Result<(Vec<i64>, bool)> {
     let (mut clocks, mut is_complete) = (Vec::new(), true);
     for node in admin.nodes().await? {
-        let facts: Option<Facts> = query::ask(admin, node.id, Query::Facts).await?;
+        let facts: Option<Facts> = calls::ask(admin, node.id, &query::facts()).await?;
         if let Some(hidden) = facts.as_ref().map(|it| it.hidden_topics).filter(|count| *count > 0) {
             return refuse(format!("this user may not describe {hidden} of the topics"));
         }

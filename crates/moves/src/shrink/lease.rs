@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
 use std::time::Duration;
 
 use kalda_client::{Admin, ErrorCode, Uuid};
+use kalda_inspect::calls;
 use kalda_protocol::messages::create_partitions::{
     CreatePartitionsRequest, STAGING_PREFIX, ShrinkStep,
 };
@@ -111,7 +112,7 @@ impl Lease {
             CreatePartitionsRequest { kalda_shrinks: vec![step.clone()], ..Default::default() };
         let Some(result) = any_broker(&self.admin).await?.call(&request).await?.results.pop()
         else {
-            return refuse("the controller runs Apache Kafka or an earlier release");
+            return Err(calls::unknown_to("the controller").into());
         };
         match ErrorCode::from_code(result.error_code) {
             Some(ErrorCode::DuplicateResource) => Ok(State::Replaced),

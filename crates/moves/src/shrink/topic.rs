@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec, TopicPartition};
-use kalda_extensions::calls::copies;
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
+use kalda_inspect::calls;
 use kalda_inspect::wait::Wait;
 use kalda_model::CollectTree as _;
 use kalda_protocol::messages::write_txn_markers::{ImportPartition, WriteTxnMarkersRequest};
@@ -21,7 +21,7 @@ use crate::hold::Needs;
 use crate::import::{REQUEST_PARTITIONS, empty_batch};
 use crate::leaders::{self, Leaders};
 use crate::manifest::OFFSETS_TOPIC;
-use crate::query::{self, Consumers, Query};
+use crate::query::{self, Consumers};
 use crate::retries::Retries;
 use crate::{Error, Result, coordinators, topic_settings};
 
@@ -186,11 +186,10 @@ impl Topic {
 
     /// Asks all brokers, because followers serve consumers too. Apache Kafka tells nothing.
     pub(super) async fn consumers(&self) -> Result<Consumers> {
-        let (text, mut all) =
-            (copies::Query::Consumers(self.described.name.clone()).text(), Consumers::default());
+        let (question, mut all) = (query::consumers(&self.described.name), Consumers::default());
         for node in self.admin().nodes().await? {
             let own: Consumers =
-                query::call(self.admin(), node.id, &text).await?.unwrap_or_default();
+                calls::ask(self.admin(), node.id, &question).await?.unwrap_or_default();
             all.sent_bytes += own.sent_bytes;
             all.is_fetched |= own.is_fetched;
         }
@@ -235,11 +234,7 @@ impl Topic {
 
     /// The staging topics of the pauses that a broker has seen.
     pub(super) async fn pauses_at(&self, broker: BrokerId) -> Result<Vec<String>> {
-        let pauses = query::call(self.admin(), broker, &Query::Paused.text()).await?;
-        pauses.map_or_else(
-            || refuse(format!("broker {broker} runs Apache Kafka or an earlier release")),
-            Ok,
-        )
+        Ok(calls::require(self.admin(), broker, &query::paused()).await?)
     }
 
     /// A coordinator that has not seen the pause would let consumers start at old offsets.

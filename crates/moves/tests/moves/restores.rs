@@ -6,6 +6,7 @@ use kalda_client::admin::{
     ScramChange, ScramMechanism,
 };
 use kalda_client::{BrokerId, ConsumerGroupMetadata, ErrorCode};
+use kalda_inspect::calls;
 use kalda_moves::Part;
 use kalda_moves::query::{self, Credential, Query};
 
@@ -277,7 +278,7 @@ async fn users_quotas_settings_and_acls_come_back_and_acls_need_an_authorizer() 
     target.admin.alter_scram_credentials("admin", &password("new")).await.unwrap();
     target.restore(&bucket, &RestoreOptions::default()).await.unwrap();
     let keys = async |cluster: &Cluster, user: &str| {
-        let all = query::ask(&cluster.admin, BrokerId(1), Query::Credentials).await;
+        let all = calls::ask(&cluster.admin, BrokerId(1), &query::credentials()).await;
         let all: Vec<Credential> = all.unwrap().unwrap();
         all.into_iter()
             .find(|it| it.name == user)

@@ -89,7 +89,7 @@ fn controllers(node: &Node) -> String {
     let others = image.controllers.keys().filter(|id| **id != node.id);
     let ids: Vec<_> =
         others.chain(node.config.roles.controller.then_some(&node.id)).map(|id| id.0).collect();
-    format!("{ids:?}")
+    serde_json::json!(ids).to_string()
 }
 
 /// For a node with both registrations, that of the broker counts: the other one may be left from an earlier role.

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use kalda_client::Admin;
 use kalda_client::admin::{ConfigResource, ResourceType};
-use kalda_inspect::health::{ClusterState, from_each};
+use kalda_inspect::calls::from_each;
+use kalda_inspect::health::ClusterState;
 use kalda_model::CollectTree as _;
 
 use super::nodes::is_local;

@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 use kalda_client::admin::{BrokerVersions, QuorumDescription};
 use kalda_client::{Admin, Result};
 use kalda_env::{Clock as _, SystemClock};
+use kalda_extensions::calls::node::CLOCK;
 use kalda_extensions::calls::node::NodeQuery;
+use kalda_inspect::calls::from_each;
+use kalda_inspect::calls::{ask, questions};
 use kalda_inspect::health::alerts::CONNECTION_LIMIT;
-use kalda_inspect::health::{ClusterState, cause, from_each, voter_trouble};
+use kalda_inspect::health::{ClusterState, cause, voter_trouble};
 use kalda_model::{BrokerId, CollectTree as _};
 
 use super::{Finding, Target, unchecked};
@@ -125,8 +128,8 @@ pub(super) async fn clocks(admin: &Admin, state: &ClusterState) -> BTreeMap<Brok
             let now_ms = || SystemClock::new().wall_ms().0;
             let asked_ms = now_ms();
             // A broker that does not respond is a finding about its address.
-            let result = admin.query_kalda(id, &NodeQuery::Node(1).to_string()).await.ok()?;
-            Some(ahead_ms(NodeQuery::clock_ms(&result)?, asked_ms, now_ms()))
+            let series = ask(&admin, id, &questions::history(&NodeQuery::Node(1))).await.ok()??;
+            Some(ahead_ms(series.get(CLOCK)?.first()?.0, asked_ms, now_ms()))
         }
     });
     clocks.await.into_iter().filter_map(|(id, ahead_ms)| Some((id, ahead_ms?))).collect_tree()

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::Admin;
 use kalda_client::admin::{ConfigResource, ConfigSource, ResourceType};
-use kalda_inspect::health::{ClusterState, from_each};
+use kalda_inspect::calls::from_each;
+use kalda_inspect::health::ClusterState;
 use kalda_model::{BrokerId, CollectTree as _, Tree as _};
 
 use super::Finding;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use kalda_client::Admin;
 use kalda_client::admin::GroupMember;
 use kalda_extensions::calls::node::NodeQuery;
+use kalda_inspect::calls::{questions, replies};
 use kalda_inspect::groups::{Group, Kind, Logs, Topics, survey};
-use kalda_inspect::health::from_each;
 use kalda_model::{CollectTree as _, TopicPartition};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -84,12 +84,11 @@ pub(super) async fn sample(admin: &Admin) -> Outcome<Sample> {
 /// The rows of all brokers. Those of Apache Kafka have none, and a user may not be allowed to read them.
 async fn from_brokers(admin: &Admin, query: &NodeQuery) -> Vec<Value> {
     let Ok(endpoints) = admin.endpoints(false).await else { return Vec::new() };
-    let results = from_each(&endpoints.nodes, |id| {
-        let (admin, query) = (admin.clone(), query.to_string());
-        async move { admin.query_kalda(id, &query).await }
-    });
-    let rows = |result: String| serde_json::from_str::<Vec<Value>>(&result).unwrap_or_default();
-    results.await.into_values().flatten().flat_map(rows).collect()
+    replies(admin, &endpoints.nodes, &questions::rows(query))
+        .await
+        .into_values()
+        .flatten()
+        .collect()
 }
 
 /// The records between two samples. A partition that is missing in one of them counts as idle.

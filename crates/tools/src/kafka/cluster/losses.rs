@@ -1,7 +1,7 @@
 //! `cluster losses` and `cluster accept-loss`: records that brokers had on disk and have lost.
 
 use kalda_extensions::calls::losses::{Loss, Query};
-use kalda_inspect::health::from_each;
+use kalda_inspect::calls::from_each;
 use kalda_inspect::health::losses::ask;
 use kalda_model::BrokerId;
 use serde_json::json;
