@@ -62,7 +62,7 @@ fn state(broker: &Broker) -> String {
         &crate::coordinators::shares::dead_letters::dead_letter_prefix(node, &node.image()),
         &crate::replicas::keys::index::is_enabled(replicas, "gzip"),
         &node.dynamic(),
-        &TOPICS.map(|[topic, ..]| super::metadata_publisher::settings(node, &node.image(), topic)),
+        &TOPICS.map(|[topic, ..]| super::publish::settings(node, &node.image(), topic)),
         &ConnectionBounds::of(broker, 0, IpAddr::from([127, 0, 0, 1])),
         &crate::replicas::producer_state::bytes_max(node),
         &[&quotas.leader, &quotas.follower, &quotas.directory_moves].map(|it| it.is_limited()),

@@ -24,7 +24,7 @@ use crate::node::opened::{OpenedDirectories, OpenedDirectory};
 use crate::node::start_error::StartError;
 use crate::replicas::kept;
 use crate::requests::broker::Broker;
-use crate::start::metadata_publisher;
+use crate::start::publish;
 
 /// Opens the logs of all partitions that the metadata assigns to this broker. A crash loses only records
 /// that were not on disk, and those were acknowledged only in topics with page-cache durability.
@@ -36,7 +36,7 @@ pub(crate) fn host_partitions(
     let has_crashed = opened.previous_epoch().is_none();
     let image = broker.node.image();
     broker.replicas.unloaded.on_start(&broker.node, &image);
-    opened.all.iter_mut().for_each(|one| super::shrunk::forget_replaced(&image, one));
+    opened.all.iter_mut().for_each(|one| publish::shrunk::forget_replaced(&image, one));
     let hosting =
         Arc::new(Hosting { image, broker: Arc::clone(broker), opened, hosted: Mutex::default() });
     for pass in [host_directory, host_strays] {
@@ -132,8 +132,8 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     let one = &hosting.opened.all[index];
     let storage = &one.directory.storage;
     broker.replicas.losses.load(&*broker.node.disk, storage.path())?;
-    super::shrunk::rename_found(&*broker.node.rng, &hosting.image, &one.directory)?;
-    super::deleted::on_start(broker, &hosting.image, one)?;
+    publish::shrunk::rename_found(&*broker.node.rng, &hosting.image, &one.directory)?;
+    publish::deleted::on_start(broker, &hosting.image, one)?;
     let found = storage.partitions()?;
     let has_journaled_absent = absent::report(&broker.replicas, &hosting.image, one, &found);
     let is_synced = one.clean_epoch.is_none() && storage.sync_after_crash(found.present.len())?;
@@ -173,7 +173,7 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
 fn host_strays(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageError> {
     let (broker, image, one) = (&hosting.broker, &hosting.image, &hosting.opened.all[index]);
     for (topic, name) in strays::take_back(&broker.replicas, image, one)? {
-        let settings = metadata_publisher::settings(&broker.node, image, &topic.name);
+        let settings = publish::settings(&broker.node, image, &topic.name);
         let one = strays::without_state(one);
         let found = Found { evidence: one.evidence(&*broker.node.disk), is_synced: false };
         let doubt = host_one(broker, &one, found, topic, &name, &settings)?;
@@ -241,8 +241,8 @@ impl Share {
         }
         let mut hosted = hosting.hosted.lock();
         let settings = hosted.settings.entry(topic.id);
-        let settings = settings
-            .or_insert_with(|| metadata_publisher::settings(&broker.node, image, &topic.name));
+        let settings =
+            settings.or_insert_with(|| publish::settings(&broker.node, image, &topic.name));
         let settings = Arc::clone(settings);
         drop(hosted);
         let doubt = host_one(broker, one, self.found, topic, name, &settings)?;
@@ -328,13 +328,13 @@ fn host_one(
     if verdict.is_outdated {
         with_reserve(&broker.node, || log.set_outdated())?;
     }
-    let opened = metadata_publisher::OpenedLog { log, files, high_watermark };
+    let opened = publish::OpenedLog { log, files, high_watermark };
     let (home, settings) = (&one.directory, Arc::clone(settings));
-    let partition = metadata_publisher::host(broker, home, topic, name.partition, opened, settings);
+    let partition = publish::host(broker, home, topic, name.partition, opened, settings);
     report.damaged.iter().for_each(|at| partition.report_damage(*at, &"found after a crash"));
     broker.replicas.losses.check_damage_again(&partition);
     broker.replicas.partitions.insert(Arc::clone(&partition));
-    metadata_publisher::report_directory(broker, &partition, registration);
+    publish::report_directory(broker, &partition, registration);
     broker.replicas.fetchers.on_partitions_changed(&[partition]);
     Ok(Some(verdict.doubt))
 }
@@ -363,18 +363,17 @@ fn leave_closed(broker: &Broker, topic: &TopicImage, name: &TopicPartition, erro
 /// them.
 fn create_missing(broker: &Arc<Broker>, hosted: &BTreeSet<TopicPartition>) {
     let (image, mut homeless) = (broker.node.image(), Vec::new());
-    let mut new_logs = metadata_publisher::NewLogs::default();
+    let mut new_logs = publish::NewLogs::default();
     for topic in image.topics.iter() {
         let settings = std::cell::OnceCell::new();
         for (index, partition) in &topic.partitions {
             if !hosted.contains(&TopicPartition::new(Arc::clone(&topic.name), *index))
                 && !broker.replicas.unloaded.contains(topic.id, *index)
             {
-                let settings = settings.get_or_init(|| {
-                    metadata_publisher::settings(&broker.node, &image, &topic.name)
-                });
+                let settings =
+                    settings.get_or_init(|| publish::settings(&broker.node, &image, &topic.name));
                 absent::seek_in_store(&broker.replicas, &image, topic, *index);
-                metadata_publisher::apply_partition(
+                publish::apply_partition(
                     broker,
                     &image,
                     (topic, *index),
@@ -383,7 +382,7 @@ fn create_missing(broker: &Arc<Broker>, hosted: &BTreeSet<TopicPartition>) {
                     &mut new_logs,
                 );
                 if partition.replicas.contains(&broker.node.id)
-                    && metadata_publisher::lacks_directory(&broker.node, partition)
+                    && publish::lacks_directory(&broker.node, partition)
                 {
                     homeless.push(TopicPartition::new(Arc::clone(&topic.name), *index));
                 }

@@ -4,7 +4,6 @@ mod absent;
 mod acceptors;
 mod cluster_id;
 mod control;
-mod deleted;
 mod directories;
 #[cfg(test)]
 mod dynamic_tests;
@@ -14,14 +13,13 @@ pub(crate) mod listener;
 mod local;
 mod losses;
 mod metadata;
-pub(crate) mod metadata_publisher;
 mod observed;
 mod owner;
+pub(crate) mod publish;
 mod rejoin;
 mod restored;
 mod service_manager;
 pub(crate) mod shard;
-mod shrunk;
 mod stop;
 mod strays;
 
@@ -400,7 +398,7 @@ async fn run_first(broker: Arc<Broker>, first: First, shards: Vec<ShardHandle>, 
         reload::run(Arc::clone(&broker.cluster)),
     );
     let for_clients = acceptors::run(Arc::clone(&broker), sockets, shards.clone());
-    let publish = metadata_publisher::run(Arc::clone(&broker), published);
+    let publish = publish::run(Arc::clone(&broker), published);
     spawn_essential(&broker, "the metadata publisher", publish);
     spawn_essential(&broker, "the history files", history::run(Arc::clone(&broker.cluster)));
     if broker.node.config.roles.controller {

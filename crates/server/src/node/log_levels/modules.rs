@@ -42,7 +42,7 @@ const MOVED: &[(&str, &str)] = &[
     ("tasks::damage", "replicas::damage"),
     ("tasks::directory_move", "replicas::directory_move"),
     ("tasks::housekeeping", "replicas::housekeeping"),
-    ("tasks::metadata_publisher", "start::metadata_publisher"),
+    ("tasks::metadata_publisher", "start::publish"),
     ("tasks::replica_fetcher", "replicas::replica_fetcher"),
     ("transactions", "coordinators::transactions"),
     ("watched", "node::watched"),

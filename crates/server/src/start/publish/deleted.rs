@@ -18,8 +18,7 @@ use kalda_storage::checkpoint::read_partition_metadata;
 use kalda_storage::{Log, OpenOptions, PARTITION_METADATA, StorageError};
 use tokio::time::sleep;
 
-use super::hosting::open_stray;
-use super::metadata_publisher::{OpenedLog, host, report_directory};
+use super::{OpenedLog, host, report_directory};
 use crate::node::checkpoints;
 use crate::node::in_order::in_order;
 use crate::node::opened::OpenedDirectory;
@@ -28,6 +27,7 @@ use crate::replicas::housekeeping::remove_directory;
 use crate::replicas::kept::Kept;
 use crate::replicas::space;
 use crate::requests::broker::Broker;
+use crate::start::hosting::open_stray;
 
 /// The first and the longest pause between two looks at logs that are being flushed.
 const FLUSH_PAUSE: Duration = Duration::from_millis(2);
@@ -37,11 +37,15 @@ const FLUSH_PAUSE_MAX: Duration = Duration::from_millis(200);
 const THREADS_MAX: usize = 16;
 
 /// Partitions, by topic id and index.
-pub(super) type KeptLogs = BTreeSet<(TopicId, i32)>;
+pub(in crate::start) type KeptLogs = BTreeSet<(TopicId, i32)>;
 
 /// The topics whose deletion this broker has missed, because they are back under other names. Their logs must leave
 /// their old names to new topics, and come back as on the other brokers.
-pub(super) fn renamed(before: &Image, image: &Image, changes: &Changes) -> Vec<Arc<TopicImage>> {
+pub(in crate::start) fn renamed(
+    before: &Image,
+    image: &Image,
+    changes: &Changes,
+) -> Vec<Arc<TopicImage>> {
     let old = changes.topics.keys().filter_map(|id| {
         let (old, new) = (before.topics.by_id(*id)?, image.topics.by_id(*id)?);
         (old.name != new.name && !old.name.starts_with(STAGING_PREFIX)).then(|| Arc::clone(old))
@@ -50,7 +54,11 @@ pub(super) fn renamed(before: &Image, image: &Image, changes: &Changes) -> Vec<A
 }
 
 /// Keeps the logs of the topics that the `changes` delete or rename. The caller deletes those that it does not return.
-pub(super) async fn keep_all(broker: &Arc<Broker>, image: &Image, changes: &Changes) -> KeptLogs {
+pub(in crate::start) async fn keep_all(
+    broker: &Arc<Broker>,
+    image: &Image,
+    changes: &Changes,
+) -> KeptLogs {
     let is_kept = |(id, change): &(&TopicId, &TopicChange)| {
         matches!(change, TopicChange::Removed(_)) && image.is_kept(**id)
     };
@@ -116,7 +124,7 @@ fn keep(broker: &Broker, image: &Image, partition: &Arc<HostedPartition>) -> boo
 
 /// Finds the kept logs of a directory, and keeps or removes those whose topics were deleted while the broker was down.
 /// It runs before the logs are opened.
-pub(super) fn on_start(
+pub(in crate::start) fn on_start(
     broker: &Broker,
     image: &Image,
     one: &OpenedDirectory,
@@ -176,7 +184,7 @@ pub(super) fn on_start(
 }
 
 /// Serves the kept log of a partition that is back. Returns false if the broker must make a new log instead.
-pub(super) fn take_back(
+pub(in crate::start) fn take_back(
     broker: &Arc<Broker>,
     image: &Image,
     (topic, index): (&TopicImage, i32),
@@ -218,7 +226,7 @@ pub(super) fn take_back(
 }
 
 /// Ends the transactions that were open when the topic was deleted. Each new leader does so, until the notes end.
-pub(super) fn abort_open(broker: &Broker, image: &Image, hosted: &Arc<HostedPartition>) {
+pub(in crate::start) fn abort_open(broker: &Broker, image: &Image, hosted: &Arc<HostedPartition>) {
     if let Some(old) = image.deleted_partition((hosted.topic_id, hosted.index)) {
         hosted.abort_until(LeaderEpoch(old.leader_epoch), broker.node.clock.wall_ms());
     }

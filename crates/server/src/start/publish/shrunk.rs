@@ -14,12 +14,12 @@ use kalda_partitions::hosted::HostedPartition;
 use kalda_partitions::topic_settings::TopicSettings;
 use kalda_storage::{Log, OpenOptions, StorageError};
 
-use super::metadata_publisher::{OpenedLog, host, report_directory};
+use super::{OpenedLog, host, report_directory};
 use crate::node::opened::OpenedDirectory;
 use crate::requests::broker::Broker;
 
 /// Renames the directories of shrinks that have ended. It runs before the logs are opened.
-pub(super) fn rename_found(
+pub(in crate::start) fn rename_found(
     rng: &dyn Rng,
     image: &Image,
     directory: &DataDirectory,
@@ -38,7 +38,7 @@ pub(super) fn rename_found(
 
 /// Drops the checkpoints of topics that a shrink has replaced. A copy that is still empty would seem to have lost
 /// their records.
-pub(super) fn forget_replaced(image: &Image, opened: &mut OpenedDirectory) {
+pub(in crate::start) fn forget_replaced(image: &Image, opened: &mut OpenedDirectory) {
     let is_current = |name: &TopicPartition, offset: &mut Offset| {
         let shrunk = image.topics.by_name(&name.topic).and_then(|it| it.shrunk.as_ref());
         shrunk.is_none_or(|it| offset.0 >= it.start_of(name.partition))
@@ -49,7 +49,7 @@ pub(super) fn forget_replaced(image: &Image, opened: &mut OpenedDirectory) {
 
 /// Serves a partition under its new name. Until that succeeds, the old one stays in the table, so
 /// that no empty log takes its place.
-pub(super) fn rename_hosted(
+pub(in crate::start) fn rename_hosted(
     broker: &Arc<Broker>,
     old: &Arc<HostedPartition>,
     topic: &TopicImage,
