@@ -62,9 +62,9 @@ fn deny(broker: &Broker, operation: &str, topic: &str) {
 /// Waits until a mirror follows the erasures in `t`.
 async fn await_mirror(source: &Broker) {
     let admin = source.client().build().unwrap().admin();
-    let mut wait = kalda_inspect::wait::Wait::start();
+    let wait = kalda_inspect::polling::Polling::start();
     while kalda_moves::erase::mirrors(&admin, "t").await.unwrap().unwrap().followers.is_empty() {
-        wait.until_event(&admin).await;
+        wait.pause().await;
     }
 }
 

@@ -16,7 +16,6 @@ mod console;
 mod copies;
 mod dry_runs;
 mod erasures;
-mod events;
 mod faults;
 mod files;
 mod full_disk;

@@ -1,11 +1,10 @@
-//! What the tools, the console and the HTTP API do alike: find, filter and decode records, and manage users.
+//! What the tools, the console and the HTTP API read alike: records, groups, health and usage. It changes nothing.
 //!
 //! It is a client of the cluster, with the rights of its user, and never reads the state of a node.
 
 pub mod builds;
 pub mod calls;
 pub mod changes;
-pub mod dead_letter;
 pub mod groups;
 pub mod health;
 pub mod hot_keys;
@@ -17,15 +16,11 @@ pub mod producers;
 pub mod queue;
 pub mod reader;
 pub mod remote;
-pub mod resend;
-pub mod reset;
 pub mod schema_ids;
 pub mod schemas;
 pub mod search;
 pub mod transactions;
 pub mod usage;
-pub mod users;
-pub mod wait;
 pub mod webhook;
 
 pub use kalda_filter::{java, named};

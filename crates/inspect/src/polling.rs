@@ -1,10 +1,10 @@
-//! Waits for a change that nothing announces, as in a cluster of Apache Kafka. Most commands use a [`Wait`](crate::wait::Wait).
+//! The pauses of a client that waits for a change in a cluster. Kafka's protocol announces none.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 /// A pause is this part of the wait so far.
 const PARTS: u32 = 8;
@@ -35,12 +35,7 @@ impl Polling {
     /// The end of a [`pause`](Self::pause) that begins now.
     #[must_use]
     pub fn next(self) -> Instant {
-        Instant::now() + self.part().max(PAUSE_MIN)
-    }
-
-    /// The delay that is small beside the wait so far.
-    pub(crate) fn part(self) -> Duration {
-        (self.waited() / PARTS).min(PAUSE_MAX)
+        Instant::now() + (self.waited() / PARTS).clamp(PAUSE_MIN, PAUSE_MAX)
     }
 }
 

@@ -16,9 +16,9 @@ use tokio::time::Instant;
 
 use crate::RecordFilter;
 use crate::calls::{questions, require};
+use crate::polling::Polling;
 use crate::reader::{self, End, Gap, ReadError, Reader, Selection, Start};
 use crate::schemas::{Encoded, Schemas};
-use crate::wait::Wait;
 
 /// So many ranges fit into a call.
 const RANGES_MAX: usize = 1_000;
@@ -202,12 +202,10 @@ pub async fn ask(
         };
         reply.map_err(|code| Error::from_code(code, None).unwrap_or(Error::Closed))
     };
-    let mut wait = Wait::start();
+    let wait = Polling::start();
     loop {
         match once().await {
-            Err(error) if error.is_retriable() && Instant::now() < deadline => {
-                wait.until_event(admin).await
-            }
+            Err(error) if error.is_retriable() && Instant::now() < deadline => wait.pause().await,
             outcome => return outcome,
         }
     }

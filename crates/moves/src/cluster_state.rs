@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kalda_client::admin::{
-    Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, ConfigSource, GroupListing, QuotaEntity,
+    Acl, AlterOp, ConfigChange, ConfigResource, ConfigSource, GroupListing, QuotaEntity,
     QuotaMatch, QuotaPart, Quotas, ResourceType, ShareOffset,
 };
 use kalda_client::{Admin, ErrorCode, OffsetSpec, Uuid};
@@ -267,7 +267,7 @@ impl ClusterState {
                 kalda_restored: some.to_vec(),
                 ..Default::default()
             };
-            Retries::in_cluster(admin).repeat(|| send_credentials(admin, &request)).await?;
+            Retries::default().repeat(|| send_credentials(admin, &request)).await?;
         }
         Ok(())
     }
@@ -311,35 +311,6 @@ impl SavedAcl {
         };
         Acl::from_record(&record).or_else(|error| refuse(format!("an ACL is not valid: {error}")))
     }
-}
-
-/// All ACLs, or `None` if the cluster has no authorizer.
-pub(crate) async fn acls(admin: &Admin) -> Result<Option<Vec<Acl>>> {
-    let all = match admin.describe_acls(&AclFilter::ANY).await {
-        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Ok(None),
-        described => described.map_err(Error::about("ACLs"))?,
-    };
-    if !all.iter().any(|it| it.principal.name.parse::<u64>().is_ok()) {
-        return Ok(Some(all));
-    }
-    // Confluent Cloud names accounts by internal numbers, except with this filter. Elsewhere it matches nothing.
-    // https://docs.confluent.io/cloud/current/security/access-control/acls/operations.html
-    let filter = AclFilter { principal: Some("UserV2:*".to_owned()), ..AclFilter::ANY };
-    match admin.describe_acls(&filter).await {
-        Err(error) if error.is_retriable() => Err(error.into()),
-        named => Ok(Some(with_account_names(all, named.unwrap_or_default()))),
-    }
-}
-
-/// `named` if it has more than the ACLs of a principal that is really called `UserV2:*`.
-fn with_account_names(all: Vec<Acl>, mut named: Vec<Acl>) -> Vec<Acl> {
-    if named.iter().all(|it| &*it.principal.name == "*") {
-        return all;
-    }
-    for acl in named.iter_mut().filter(|it| &*it.principal.kind == "UserV2") {
-        acl.principal.kind = "User".into();
-    }
-    named
 }
 
 /// Old and managed clusters lack some APIs. A missing right stays an error, because the operator can grant it.
@@ -534,34 +505,14 @@ async fn share_offsets(admin: &Admin, group: &str) -> Result<Vec<(ShareOffset, B
     }
 }
 
+/// All ACLs, or `None` if the cluster has no authorizer.
+pub(crate) async fn acls(admin: &Admin) -> Result<Option<Vec<Acl>>> {
+    kalda_operations::users::acls(admin).await.map_err(Error::about("ACLs"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_accounts_of_confluent_cloud_get_their_names() {
-        let of = |principal: &str| {
-            let (resource_name, principal, host) = ("t".into(), principal.into(), "*".into());
-            let saved = SavedAcl {
-                resource_type: 2,
-                resource_name,
-                pattern_type: 3,
-                principal,
-                host,
-                operation: 3,
-                permission_type: 3,
-            };
-            vec![saved.acl().unwrap()]
-        };
-        for (named, wanted) in [
-            (of("User:sa-1"), "User:sa-1"),
-            (of("UserV2:sa-1"), "User:sa-1"),
-            (of("UserV2:*"), "User:7"),
-            (Vec::new(), "User:7"),
-        ] {
-            assert_eq!(with_account_names(of("User:7"), named), of(wanted));
-        }
-    }
 
     #[test]
     fn a_missing_api_is_left_out_and_a_missing_right_is_not() {

@@ -7,15 +7,16 @@ use kalda_client::admin::{
 };
 use kalda_client::{Admin, BrokerId, ErrorCode, TopicPartition};
 use kalda_extensions::conflicts::Feature;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_model::CollectTree as _;
+use kalda_operations::kinds;
 use kalda_protocol::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest,
 };
 
 use crate::error::{check, refuse};
 use crate::restore::room::{DIRECTORY_MAX, FREE_MIN, room};
-use crate::{Error, Notes, Result, kinds};
+use crate::{Error, Notes, Result};
 
 const SETTING: &str = "diskless.enable";
 
@@ -35,7 +36,7 @@ enum Census {
 /// # Errors
 /// The cluster refuses or does not respond.
 pub async fn topics_to_convert(admin: &Admin, notes: Notes<'_>) -> Result<BTreeSet<String>> {
-    let (mut said, mut wait) = (String::new(), Wait::start());
+    let (mut said, wait) = (String::new(), Polling::start());
     let replicas = loop {
         let awaited = match report_all(admin).await {
             Ok(Census::Complete(replicas)) => break replicas,
@@ -46,7 +47,7 @@ pub async fn topics_to_convert(admin: &Admin, notes: Notes<'_>) -> Result<BTreeS
             Err(error) => return Err(error),
         };
         say(awaited, &mut said, notes);
-        wait.until_event(admin).await;
+        wait.pause().await;
     };
     let unconverted = replicas.iter().filter(|(_, it)| it.kalda_diskless_size >= 0);
     let reported = unconverted.map(|((_, partition), _)| partition.topic.to_string());
@@ -84,7 +85,7 @@ pub async fn convert(admin: &Admin, topics: &BTreeSet<String>, notes: Notes<'_>)
     }
     check_room(admin, topics).await?;
     set(Some("false")).await?;
-    let (mut said, mut wait) = (String::new(), Wait::start());
+    let (mut said, wait) = (String::new(), Polling::start());
     loop {
         let awaited = match awaited(admin, &with_records).await {
             Ok(None) => return set(None).await,
@@ -94,7 +95,7 @@ pub async fn convert(admin: &Admin, topics: &BTreeSet<String>, notes: Notes<'_>)
             Err(error) => return Err(error),
         };
         say(awaited, &mut said, notes);
-        wait.until_event(admin).await;
+        wait.pause().await;
     }
 }
 

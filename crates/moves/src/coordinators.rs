@@ -36,14 +36,14 @@ struct Witness {
 }
 
 /// Waits for the election of a coordinator.
-pub(crate) fn retries(admin: &Admin) -> Retries {
-    Retries::reporting("all coordinators").until_event(admin)
+pub(crate) fn retries() -> Retries {
+    Retries::reporting("all coordinators")
 }
 
 /// All groups, by id. Waits for an election.
 pub(crate) async fn groups(admin: &Admin) -> Result<Vec<GroupListing>> {
     let given_up = GivenUp::new();
-    retries(admin).repeat(|| groups_without(admin, &given_up)).await
+    retries().repeat(|| groups_without(admin, &given_up)).await
 }
 
 /// One attempt to list all groups. Those of the partitions in `given_up` may be missing.
@@ -83,7 +83,7 @@ pub(crate) async fn are_hidden(admin: &Admin) -> Result<bool> {
         }
         Result::Ok(false)
     };
-    retries(admin).repeat(attempt).await
+    retries().repeat(attempt).await
 }
 
 /// Sends the request to each broker. Fails unless the responses cover the partitions of `topic`.

@@ -24,6 +24,15 @@ pub enum Error {
     Refused(String),
 }
 
+impl From<kalda_operations::Error> for Error {
+    fn from(error: kalda_operations::Error) -> Self {
+        match error {
+            kalda_operations::Error::Cluster(error) => Self::Cluster(error),
+            other => Self::Refused(other.to_string()),
+        }
+    }
+}
+
 impl Error {
     pub(crate) fn damaged(object: &str, problem: impl ToString) -> Self {
         Self::Damaged { object: object.to_owned(), problem: problem.to_string() }
@@ -47,12 +56,7 @@ impl Error {
     pub(crate) fn about(
         subject: impl std::fmt::Display,
     ) -> impl FnOnce(kalda_client::Error) -> Self {
-        move |error| match error {
-            kalda_client::Error::Api { code, message } => {
-                kalda_client::Error::Api { code, message: format!("{subject}: {message}") }.into()
-            }
-            other => other.into(),
-        }
+        move |error| kalda_operations::Error::about(subject)(error).into()
     }
 }
 

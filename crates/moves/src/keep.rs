@@ -67,7 +67,7 @@ impl FromStr for Keep {
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
         let count = text.parse().ok().filter(|count| *count > 0).map(Self::Count);
-        count.or(crate::duration_ms(text).map(Self::Age)).ok_or_else(|| {
+        count.or(kalda_operations::units::duration_ms(text).map(Self::Age)).ok_or_else(|| {
             format!("{text} is neither a number of backups, such as 7, nor a time, such as 30d")
         })
     }

@@ -64,7 +64,7 @@ impl Leaders {
         topics: &[&TopicDescription],
         spec: OffsetSpec,
     ) -> Result<Offsets> {
-        let mut retries = Retries::in_cluster(&self.admin);
+        let mut retries = Retries::default();
         loop {
             let existing = topics.iter().filter(|topic| self.exists(topic.id));
             let wanted = existing.flat_map(|topic| {

@@ -91,7 +91,7 @@ pub(crate) async fn life(admin: &Admin) -> Result<Option<Life>> {
         }
         Ok::<_, Error>(newest)
     };
-    Retries::in_cluster(admin).repeat(ask).await
+    Retries::default().repeat(ask).await
 }
 
 /// Returns the life of the cluster if it has been through all these moments.
@@ -100,7 +100,7 @@ pub(crate) async fn check_life(
     repository: &Repository,
     stamps: &[&Stamp],
 ) -> Result<Option<Life>> {
-    let mut retries = Retries::new(LAG_MAX).until_event(admin);
+    let mut retries = Retries::new(LAG_MAX);
     loop {
         let Some(life) = life(admin).await? else { return Ok(None) };
         let has = |relation| stamps.iter().any(|stamp| life.relation_to(stamp) == relation);

@@ -38,9 +38,7 @@ pub(crate) async fn retire(admin: &Admin, highest: i64) -> Result<()> {
         // Apache Kafka reserves nothing, and so imports no batch with a producer id.
         let Some(reserved) = reserved else { return Ok(()) };
         if let Some(first) = reserved {
-            return Retries::in_cluster(admin)
-                .repeat(|| is_seen(admin, first + PRODUCER_ID_GAP))
-                .await;
+            return Retries::default().repeat(|| is_seen(admin, first + PRODUCER_ID_GAP)).await;
         }
     }
     refuse("this cluster has no producer ids left")

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use kalda_client::Admin;
-use kalda_inspect::wait::Wait;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::{Error, Result};
 
 /// How long work may make no progress.
 pub(crate) const RETRY_TIME: Duration = Duration::from_secs(120);
-const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
+/// A pause is this part of the wait so far.
+const PARTS: u32 = 4;
 /// A shorter wait is not worth a warning.
 const QUIET_TIME: Duration = Duration::from_secs(2);
 
@@ -27,28 +27,11 @@ pub(crate) struct Retries {
     first_failure: Option<Instant>,
     /// What the caller waits for, until a warning has named it.
     unreported: Option<&'static str>,
-    /// The cluster whose events end a pause.
-    events: Option<(Admin, Wait)>,
 }
 
 impl Retries {
     pub(crate) fn new(limit: Duration) -> Self {
-        Self { limit, first_failure: None, unreported: None, events: None }
-    }
-
-    /// For work that waits for this cluster, such as for a leader or for its metadata.
-    pub(crate) fn in_cluster(admin: &Admin) -> Self {
-        Self::default().until_event(admin)
-    }
-
-    /// Lets an event end each pause. A wait has its own connections, so work with a task for each partition has none.
-    pub(crate) fn until_event(self, admin: &Admin) -> Self {
-        self.until_record(admin, &[])
-    }
-
-    /// The same, with the records of these topics as events.
-    pub(crate) fn until_record(self, admin: &Admin, topics: &[&str]) -> Self {
-        Self { events: Some((admin.clone(), Wait::for_records(topics.iter().copied()))), ..self }
+        Self { limit, first_failure: None, unreported: None }
     }
 
     /// Warns once if the wait for `subject` is long.
@@ -58,9 +41,6 @@ impl Retries {
 
     /// Returns when the caller should try again, or returns the error.
     pub(crate) async fn after(&mut self, error: impl Into<Error>) -> Result<()> {
-        if let (None, Some((_, wait))) = (self.first_failure, &mut self.events) {
-            wait.restart();
-        }
         let (error, waited) =
             (error.into(), self.first_failure.get_or_insert_with(Instant::now).elapsed());
         if !error.is_retriable() || waited >= self.limit {
@@ -69,13 +49,7 @@ impl Retries {
         if let Some(subject) = self.unreported.take_if(|_| waited >= QUIET_TIME) {
             tracing::warn!("waiting up to {} s for {subject} ({error})", self.limit.as_secs());
         }
-        let pause = (waited / 2).clamp(PAUSE_MIN, PAUSE_MAX);
-        match &mut self.events {
-            Some((admin, wait)) => {
-                timeout(pause, wait.until_event(admin)).await.unwrap_or_default()
-            }
-            None => sleep(pause).await,
-        }
+        sleep((waited / PARTS).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         Ok(())
     }
 

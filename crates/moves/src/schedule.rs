@@ -3,7 +3,7 @@
 use kalda_client::Admin;
 use kalda_client::admin::{ConfigResource, ResourceType};
 use kalda_inspect::calls;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 
 use crate::query::{self, Facts, Query};
 use crate::{Result, Summary};
@@ -45,7 +45,7 @@ pub enum Awaited {
 pub async fn wait(admin: &Admin, awaited: Awaited) -> Result<()> {
     // If the settings are the same as before, the brokers would still report their last failure.
     query::tell_all(admin, Query::RetryBackup).await?;
-    let (mut wait, mut newest) = (Wait::start(), None);
+    let (wait, mut newest) = (Polling::start(), None);
     loop {
         let mut all = Vec::new();
         for node in admin.nodes().await? {
@@ -60,7 +60,7 @@ pub async fn wait(admin: &Admin, awaited: Awaited) -> Result<()> {
         if !is_behind && (has_result || awaited == Awaited::Settings) {
             return Ok(());
         }
-        wait.until_event(admin).await;
+        wait.pause().await;
     }
 }
 

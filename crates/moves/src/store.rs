@@ -8,7 +8,7 @@ use kalda_client::{Admin, BrokerId};
 use kalda_extensions::calls::questions;
 use kalda_extensions::calls::store::{BUSY, Finding, Query, Reply, Task};
 use kalda_inspect::calls;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 
 use crate::Result;
 use crate::error::{refuse, waiting_for};
@@ -61,13 +61,13 @@ pub async fn claim(admin: &Admin, broker: BrokerId) -> Result<Vec<Status>> {
         other => return refuse(failure(broker, other)),
     }
     // The other brokers get the id of the store with their metadata.
-    let mut wait = Wait::start();
+    let wait = Polling::start();
     loop {
         let all = status(admin).await?;
         if all.iter().all(|status| status.problem.is_none()) || wait.waited() >= CLAIM_WAIT {
             return Ok(all);
         }
-        wait.until_event(admin).await;
+        wait.pause().await;
     }
 }
 
@@ -82,8 +82,7 @@ pub async fn run(
     seen: Seen<'_>,
 ) -> Result<Vec<Finding>> {
     // The task of an interrupted command goes on without it.
-    let (begin, mut retries) =
-        (Query::Begin(task), Retries::reporting("the broker's last task").until_event(admin));
+    let (begin, mut retries) = (Query::Begin(task), Retries::reporting("the broker's last task"));
     let id = loop {
         match ask(admin, broker, &begin).await? {
             Reply::Begun(id) => break id,
@@ -93,7 +92,7 @@ pub async fn run(
             other => return refuse(failure(broker, other)),
         }
     };
-    let (mut all, mut wait) = (Vec::new(), Wait::start());
+    let (mut all, wait) = (Vec::new(), Polling::start());
     loop {
         let reply = ask(admin, broker, &Query::Progress { id, from: all.len() }).await?;
         let Reply::Progress { findings, objects, is_done } = reply else {
@@ -105,7 +104,7 @@ pub async fn run(
         if is_done {
             return Ok(all);
         } else if is_waiting {
-            wait.until_event(admin).await;
+            wait.pause().await;
         }
     }
 }

@@ -130,7 +130,7 @@ pub(crate) async fn read_each(
         let request =
             DescribeConfigsRequest { resources: resources.collect(), ..Default::default() };
         let describe = || async { Ok::<_, Error>(any_broker(admin).await?.call(&request).await?) };
-        for result in Retries::in_cluster(admin).repeat(describe).await?.results {
+        for result in Retries::default().repeat(describe).await?.results {
             if result.error_code == ErrorCode::UnknownTopicOrPartition.code() {
                 continue;
             }

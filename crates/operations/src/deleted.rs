@@ -9,7 +9,7 @@ use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::calls::questions;
 use kalda_extensions::state::deleted::{Head, KeptLog, Partition, Report, Selection};
 use kalda_inspect::calls;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_model::{CollectTree as _, TopicId, Tree as _};
 use kalda_protocol::messages::delete_topics::{
     DeleteTopicsRequest, DeletedTopicStep, KeptPartition,
@@ -17,12 +17,13 @@ use kalda_protocol::messages::delete_topics::{
 use tokio::task::JoinSet;
 
 use crate::Result;
-use crate::error::{check, refuse};
-use crate::leaders::any_broker;
-use crate::retries::Retries;
+use crate::error::refuse;
 
 /// How long a broker has for a page of its report.
 const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Longer than an election of the controller takes.
+const CONTROLLER_WAIT: Duration = Duration::from_secs(120);
 
 /// A deleted topic that the cluster keeps.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -149,7 +150,7 @@ impl Deleted {
         let own = Selection::Id(id.clone());
         let _failed =
             reports_when(admin, &own, 6 * PATIENCE, |all| !all.values().any(has_it)).await;
-        let (mut ends, mut wait) = (BTreeMap::of(ends), Wait::for_records([name]));
+        let (mut ends, wait) = (BTreeMap::of(ends), Polling::start());
         loop {
             let asked = ends.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect_tree();
             let served =
@@ -160,7 +161,7 @@ impl Deleted {
             if ends.is_empty() || wait.waited() >= 6 * PATIENCE {
                 return ends.into_keys().collect();
             }
-            wait.until_event(admin).await;
+            wait.pause().await;
         }
     }
 
@@ -322,13 +323,13 @@ async fn reports_when(
     wait_max: Duration,
     are_final: impl Fn(&BTreeMap<i32, Report>) -> bool,
 ) -> Result<BTreeMap<i32, Report>> {
-    let mut wait = Wait::start();
+    let wait = Polling::start();
     loop {
         let reports = reports(admin, selection).await?;
         if are_final(&reports) || wait.waited() >= wait_max {
             return Ok(reports);
         }
-        wait.until_event(admin).await;
+        wait.pause().await;
     }
 }
 
@@ -372,15 +373,25 @@ async fn report(
 async fn send(admin: &Admin, step: DeletedTopicStep) -> Result<()> {
     let request = DeleteTopicsRequest { kalda_deleted: vec![step], ..Default::default() };
     let once = || async {
-        let Some(result) = any_broker(admin).await?.call(&request).await?.responses.pop() else {
+        let Some(result) = admin.random_connection().await?.call(&request).await?.responses.pop()
+        else {
             return Err(calls::unknown_to("the controller").into());
         };
         match ErrorCode::from_code(result.error_code) {
             Some(ErrorCode::PolicyViolation) => refuse(result.error_message.unwrap_or_default()),
-            _ => Ok(check(result.error_code, result.error_message)?),
+            _ => kalda_client::Error::from_code(result.error_code, result.error_message)
+                .map_or(Ok(()), |error| Err(error.into())),
         }
     };
-    Retries::in_cluster(admin).repeat(once).await
+    let wait = Polling::start();
+    loop {
+        match once().await {
+            Err(error) if error.is_retriable() && wait.waited() < CONTROLLER_WAIT => {
+                wait.pause().await
+            }
+            outcome => return outcome,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -9,7 +9,10 @@ use kalda_inspect::calls;
 use kalda_model::Tree as _;
 
 use crate::error::refuse;
-use crate::{Error, Notes, Result, cluster_state};
+use crate::{Error, Result, users};
+
+/// The most ACLs in one request.
+const ACLS_MAX: usize = 5000;
 
 /// A topic and its copy.
 #[derive(Clone, Copy, Debug)]
@@ -32,9 +35,9 @@ pub async fn visible_acls(admin: &Admin) -> Result<Option<Vec<Acl>>> {
     if hides_acls(admin).await? {
         return Ok(None);
     }
-    match cluster_state::acls(admin).await {
+    match users::acls(admin).await {
         Err(error) if !error.is_retriable() => Ok(None),
-        acls => acls,
+        acls => Ok(acls?),
     }
 }
 
@@ -100,10 +103,10 @@ impl Denials {
     ///
     /// # Errors
     /// The user may not create ACLs, or the cluster fails.
-    pub async fn create(&self, target: &Admin, notes: Notes<'_>) -> Result<()> {
+    pub async fn create(&self, target: &Admin, notes: &(dyn Fn(String) + Sync)) -> Result<()> {
         let copies = BTreeSet::of(self.0.iter().map(|acl| &*acl.name));
         let copies = Vec::from_iter(copies).join(", ");
-        for some in self.0.chunks(cluster_state::CHANGES_MAX) {
+        for some in self.0.chunks(ACLS_MAX) {
             match target.create_acls(some).await {
                 Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
                     return refuse(format!(

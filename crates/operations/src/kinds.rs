@@ -18,7 +18,8 @@ use kalda_protocol::messages::metadata::MetadataRequest;
 const POLICY: &str = "cleanup.policy";
 const TIER: &str = "remote.storage.enable";
 const DISKLESS: &str = "diskless.enable";
-pub(crate) const SOURCE: &str = "view.source";
+/// The setting that makes a topic a view.
+pub const SOURCE: &str = "view.source";
 const FILTER: &str = "view.filter";
 /// The settings that decide the kind.
 const SETTINGS: [&str; 10] = [

@@ -9,7 +9,7 @@ use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Admin, Consumer, OffsetSpec, Record, Result, Seek, TopicPartition};
 use kalda_model::Tree as _;
 
-use crate::shrink::Partitioner;
+use crate::Partitioner;
 
 /// How many of the last offsets of a partition are read, and of how many partitions.
 const SAMPLE_OFFSETS: i64 = 50;

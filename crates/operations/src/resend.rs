@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kalda_client::{ConsumedRecord, Record};
 
-use crate::schemas::Side;
+use kalda_inspect::schemas::Side;
 
 /// The header with the topic, the partition and the offset of the original, such as `orders:0:17`.
 pub const ORIGIN: &str = "kalda.origin";

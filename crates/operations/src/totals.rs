@@ -10,7 +10,6 @@ use kalda_protocol::messages::create_topics::{
 
 use crate::Result;
 use crate::error::refuse;
-use crate::leaders::any_broker;
 
 /// Each topic must have passed a check of its own.
 ///
@@ -42,7 +41,7 @@ pub async fn check(admin: &Admin, topics: &[&NewTopic]) -> Result<()> {
     });
     let request =
         CreateTopicsRequest { topics: topics.collect(), validate_only: true, ..Default::default() };
-    let results = any_broker(admin).await?.call(&request).await?.topics.into_iter();
+    let results = admin.random_connection().await?.call(&request).await?.topics.into_iter();
     // The same code refuses too many partitions in one request, which no total is about.
     let violations = results.filter(|it| it.error_code == ErrorCode::PolicyViolation.code());
     match violations.filter_map(|it| it.error_message).find(|it| it.contains(" has max-")) {

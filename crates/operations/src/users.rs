@@ -187,12 +187,36 @@ pub struct User {
     pub acls: usize,
 }
 
-/// All ACLs; `None` if the cluster has no authorizer.
+/// All ACLs, or `None` if the cluster has no authorizer.
 ///
 /// # Errors
 /// The cluster refuses, or does not respond.
 pub async fn acls(admin: &Admin) -> Result<Option<Vec<Acl>>, Error> {
-    unless_open(admin.describe_acls(&AclFilter::ANY).await)
+    let all = match admin.describe_acls(&AclFilter::ANY).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Ok(None),
+        described => described?,
+    };
+    if !all.iter().any(|it| it.principal.name.parse::<u64>().is_ok()) {
+        return Ok(Some(all));
+    }
+    // Confluent Cloud names accounts by internal numbers, except with this filter. Elsewhere it matches nothing.
+    // https://docs.confluent.io/cloud/current/security/access-control/acls/operations.html
+    let filter = AclFilter { principal: Some("UserV2:*".to_owned()), ..AclFilter::ANY };
+    match admin.describe_acls(&filter).await {
+        Err(error) if error.is_retriable() => Err(error),
+        named => Ok(Some(with_account_names(all, named.unwrap_or_default()))),
+    }
+}
+
+/// `named` if it has more than the ACLs of a principal that is really called `UserV2:*`.
+fn with_account_names(all: Vec<Acl>, mut named: Vec<Acl>) -> Vec<Acl> {
+    if named.iter().all(|it| &*it.principal.name == "*") {
+        return all;
+    }
+    for acl in named.iter_mut().filter(|it| &*it.principal.kind == "UserV2") {
+        acl.principal.kind = "User".into();
+    }
+    named
 }
 
 /// The users that have a password or one of these ACLs.
@@ -372,5 +396,28 @@ fn unless_open<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     match result {
         Err(Error::Api { code: ErrorCode::SecurityDisabled, .. }) => Ok(None),
         result => result.map(Some),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_accounts_of_confluent_cloud_get_their_names() {
+        let of = |principal: &str| {
+            vec![Acl {
+                principal: principal.parse().unwrap(),
+                ..Role::Reader.acls("a", Some("t"), None).unwrap().remove(0)
+            }]
+        };
+        for (named, wanted) in [
+            (of("User:sa-1"), "User:sa-1"),
+            (of("UserV2:sa-1"), "User:sa-1"),
+            (of("UserV2:*"), "User:7"),
+            (Vec::new(), "User:7"),
+        ] {
+            assert_eq!(with_account_names(of("User:7"), named), of(wanted));
+        }
     }
 }

@@ -51,7 +51,7 @@ use watch::Watch;
 use workload::{Phase, Workload};
 
 pub use lookups::failover_ms;
-pub use moves::{Moves, longest_delay, run_mirror, run_shrinks};
+pub use moves::{Moves, run_mirror, run_shrinks};
 pub use oracle::{Counts, SEEDS_FOR_ALL, SEEDS_FOR_MOST};
 pub use slowness::run_slowness;
 

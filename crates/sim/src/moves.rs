@@ -5,7 +5,6 @@
 
 mod mirrors;
 mod shrinks;
-mod waits;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -27,7 +26,6 @@ use crate::{BEGIN_MAX_MS, ONE_AT_A_TIME, Options, Run, align_task_ids, network_o
 
 pub use mirrors::run_mirror;
 pub use shrinks::run_shrinks;
-pub use waits::longest_delay;
 
 /// After the faults, the last attempt and the checks are done within this time.
 const END_MAX_MS: u64 = 400_000;

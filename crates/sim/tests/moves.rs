@@ -1,7 +1,7 @@
 //! Simulates shrinks and mirrors. The variables are those of `seeds.rs`.
 
 use kalda_env::seeded::affordable;
-use kalda_sim::{Moves, Options, longest_delay, run_mirror, run_shrinks};
+use kalda_sim::{Moves, Options, run_mirror, run_shrinks};
 
 use crate::{log_nodes, number};
 
@@ -71,16 +71,4 @@ fn a_consumer_commits_again_after_a_late_commit() {
 #[cfg_attr(debug_assertions, ignore = "takes long without optimisation")]
 fn a_mirror_and_its_switch_lose_nothing() {
     assert!(is_eventful(run_seeds(run_mirror)));
-}
-
-/// The times are simulated, and a packet takes up to 8 ms. A tool that polls is up to 250 ms late.
-#[test]
-fn an_event_ends_the_wait_of_a_tool() {
-    log_nodes();
-    // Combined nodes, and separate controllers.
-    for seed in [0, 5] {
-        let delay = longest_delay(seed);
-        println!("seed {seed}: {delay:?}");
-        assert!(delay.as_millis() < 80);
-    }
 }

@@ -2,7 +2,7 @@
 
 use kalda_client::{Client, ClientBuilder, Error, Properties};
 use kalda_inspect::health::cause;
-use kalda_moves::dialects;
+use kalda_operations::dialects;
 use kalda_security::JvmProperties;
 use kalda_security::sasl::{ALLOWED_URLS, Mechanism};
 use kalda_security::tls::JVM_TRUST_STORE;

@@ -126,3 +126,9 @@ impl Failure {
         ExitCode::from(if is_strict { blame.code() } else { 1 })
     }
 }
+
+impl From<kalda_operations::Error> for Failure {
+    fn from(error: kalda_operations::Error) -> Self {
+        kalda_moves::Error::from(error).into()
+    }
+}

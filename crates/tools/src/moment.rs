@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use kalda_env::{Clock as _, SystemClock};
-use kalda_moves::duration_ms;
+use kalda_operations::units::duration_ms;
 use regex_lite::Regex;
 use time::OffsetDateTime;
 use time::format_description::{OwnedFormatItem, parse_owned};

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kalda_client::Record;
 use kalda_env::{OsRng, Rng};
-use kalda_moves::shrink::Partitioner;
+use kalda_operations::Partitioner;
 
 use crate::failure::{Failure, Outcome};
 

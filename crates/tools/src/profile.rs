@@ -10,7 +10,7 @@ use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::PathBuf;
 
 use kalda_client::Properties;
-use kalda_moves::dialects::usual_name;
+use kalda_operations::dialects::usual_name;
 
 use crate::connect::{gather, properties_file};
 use crate::failure::{Failure, Outcome};

@@ -45,6 +45,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("kalda-server", "kalda-inspect"),
     // A broker makes scheduled backups as a client.
     ("kalda-server", "kalda-moves"),
+    ("kalda-server", "kalda-operations"),
     // It writes tables in the same way.
     ("kalda-server", "kalda-iceberg"),
 ];
@@ -95,14 +96,30 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-client",
             "kalda-inspect",
             "kalda-moves",
+            "kalda-operations",
             "kalda-web",
             "kalda-protocol",
             "kalda-schemas",
         ],
     ),
     (
+        "kalda-operations",
+        &[
+            "kalda-extensions",
+            "kalda-model",
+            "kalda-env",
+            "kalda-metadata",
+            "kalda-records",
+            "kalda-protocol",
+            "kalda-security",
+            "kalda-client",
+            "kalda-inspect",
+        ],
+    ),
+    (
         "kalda-moves",
         &[
+            "kalda-operations",
             "kalda-extensions",
             "kalda-model",
             "kalda-env",
@@ -147,6 +164,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-metadata",
             "kalda-env",
             "kalda-moves",
+            "kalda-operations",
             "kalda-bucket",
             "kalda-records",
             "kalda-protocol",

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kalda_client::Properties;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_tools::connect::{block_on, client_of, properties_file};
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::output::print_line;
@@ -32,15 +32,15 @@ pub(super) fn run(args: &[String]) -> Outcome {
         let mut last = "no broker responded".to_owned();
         let wait = async {
             loop {
-                let (admin, mut wait) =
-                    (client_of(properties.clone(), "cub")?.admin(), Wait::start());
+                let (admin, wait) =
+                    (client_of(properties.clone(), "cub")?.admin(), Polling::start());
                 last = loop {
                     match admin.nodes().await {
                         Ok(nodes) if nodes.len() >= count as usize => return Ok(nodes.len()),
                         Ok(nodes) => last = format!("only {} brokers responded", nodes.len()),
                         Err(error) => break error.to_string(),
                     }
-                    wait.until_event(&admin).await;
+                    wait.pause().await;
                 };
                 sleep(PAUSE).await;
             }

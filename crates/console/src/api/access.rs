@@ -1,6 +1,6 @@
 //! Users and ACLs. The brokers decide who may see and change them.
 
-use kalda_inspect::users::{self, Role};
+use kalda_operations::users::{self, Role};
 use kalda_security::{Acl, Host, Operation, PatternKind, Principal, ResourceKind, UnknownName};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -87,6 +87,12 @@ impl From<ReadError> for Failure {
     }
 }
 
+impl From<kalda_operations::Error> for Failure {
+    fn from(error: kalda_operations::Error) -> Self {
+        kalda_moves::Error::from(error).into()
+    }
+}
+
 impl From<kalda_moves::Error> for Failure {
     fn from(error: kalda_moves::Error) -> Self {
         match error {
@@ -130,6 +136,6 @@ fn refused_number(text: &str) -> Option<String> {
         _ => "a whole number",
     };
     let units =
-        kalda_moves::units::missed_units(setting, "1x").map(|units| format!(", or {units}"));
+        kalda_operations::units::missed_units(setting, "1x").map(|units| format!(", or {units}"));
     Some(format!("{setting} cannot be {value}. It takes {number}{}.", units.unwrap_or_default()))
 }

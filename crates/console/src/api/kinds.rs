@@ -1,6 +1,6 @@
 //! The kind of a topic, and the changes that the pages offer for it.
 
-use kalda_moves::kinds::{self, Change, Kind};
+use kalda_operations::kinds::{self, Change, Kind};
 use serde_json::{Value, json};
 
 use super::{Call, Failure};

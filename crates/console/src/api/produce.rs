@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kalda_client::Record;
 use kalda_inspect::schemas::Side;
-use kalda_moves::placement::{KeyPlacement, KeySample};
+use kalda_operations::placement::{KeyPlacement, KeySample};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

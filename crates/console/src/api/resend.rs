@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kalda_client::{ConsumedRecord, TopicPartition};
-use kalda_inspect::dead_letter::{self, ABOUT, Origin};
 use kalda_inspect::reader::{self, End, ReadError, Reader, Selection, Start};
-use kalda_inspect::resend::Edits;
 use kalda_inspect::schemas::{Encoded, Side};
 use kalda_model::Offset;
+use kalda_operations::dead_letter::{self, ABOUT, Origin};
+use kalda_operations::resend::Edits;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -2,8 +2,8 @@
 
 use kalda_client::admin::{PartitionDescription, TopicRef};
 use kalda_client::{CommittedOffset, CommittedOffsets};
-use kalda_inspect::reset::{self, Target};
 use kalda_model::{CollectTree as _, TopicPartition};
+use kalda_operations::reset::{self, Target};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

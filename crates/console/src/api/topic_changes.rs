@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic};
-use kalda_moves::empty::Emptying;
-use kalda_moves::kinds::is_internal;
-use kalda_moves::units::plain;
+use kalda_operations::empty::Emptying;
+use kalda_operations::kinds::is_internal;
+use kalda_operations::units::plain;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -9,7 +9,7 @@ use kalda_extensions::conflicts::Feature;
 use kalda_inspect::partitions::{Replicas, moves};
 use kalda_inspect::usage::Survey;
 use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
-use kalda_moves::kinds::{self, Kind};
+use kalda_operations::kinds::{self, Kind};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -1,9 +1,9 @@
 //! A record as JSON for a page. Large values are cut off.
 
 use kalda_client::ConsumedRecord;
-use kalda_inspect::dead_letter::Origin;
 use kalda_inspect::java;
 use kalda_inspect::schemas::{Encoded, Schemas};
+use kalda_operations::dead_letter::Origin;
 use serde_json::{Value, json};
 
 /// How much a page gets of a key or a value.

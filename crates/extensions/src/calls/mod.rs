@@ -25,7 +25,6 @@ macro_rules! json_query {
 pub mod backup;
 pub mod copies;
 pub mod erase;
-pub mod events;
 pub mod losses;
 pub mod node;
 pub mod questions;
@@ -79,8 +78,6 @@ pub enum Call<'a> {
     Life,
     /// Returns the size and the use of one topic, or of all.
     Usage(Option<&'a str>),
-    /// Returns when a command that waits should look again.
-    Events(events::Query),
     /// Returns alerts or history.
     Node(NodeQuery),
 }
@@ -132,8 +129,6 @@ impl<'a> Call<'a> {
             losses::Query::parse(rest).map(Self::Losses)
         } else if let Some(rest) = text.strip_prefix(queue::PREFIX) {
             queue::Query::parse(rest).map(Self::Queue)
-        } else if let Some(rest) = text.strip_prefix(events::PREFIX) {
-            events::Query::parse(rest).map(Self::Events)
         } else if text == crate::jobs::QUERY {
             Some(Self::Jobs)
         } else if let Some(topic) = text.strip_prefix(crate::jobs::TABLE_QUERY) {
@@ -178,7 +173,7 @@ impl<'a> Call<'a> {
             Self::Jobs => "ListJobs",
             Self::Table(_) => "DescribeTable",
             Self::Usage(_) => "DescribeUsage",
-            Self::Events(_) => "AwaitEvent",
+
             Self::Node(_) => "DescribeNode",
         }
     }
@@ -220,7 +215,7 @@ impl<'a> Call<'a> {
             // The handler returns nothing without `Read`.
             Self::Table(topic) => Right::DescribeTopic(topic),
             Self::Usage(Some(topic)) => Right::DescribeTopic(topic),
-            Self::Usage(None) | Self::Deleted | Self::Events(_) => Right::OfEachItem,
+            Self::Usage(None) | Self::Deleted => Right::OfEachItem,
             // The handler also checks the topic, and `Read` on both for a change.
             Self::Queue(query) => Right::DescribeGroup(&query.group),
             Self::Find(_, topic) => Right::ReadTopic(topic),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use kalda_client::OffsetSpec;
 use kalda_client::admin::{NewTopic, PartitionDescription, ResourceKind, TopicDescription};
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -114,12 +114,12 @@ pub(crate) async fn delete(call: Call<'_>) -> Reply {
 
 /// The topic, once it has this many partitions. `None` if the user may not describe it.
 async fn when_visible(call: &Call<'_>, name: &str, partitions: usize) -> Option<Shape> {
-    let mut wait = Wait::start();
+    let wait = Polling::start();
     while wait.waited() < CHANGE_WAIT {
         match call::describe(&call.admin(), name).await {
             Ok(topic) if topic.partitions.len() >= partitions => return Some(topic.into()),
             Err(failure) if failure.code != code::NO_TOPIC => break,
-            _ => wait.until_event(&call.admin()).await,
+            _ => wait.pause().await,
         }
     }
     None

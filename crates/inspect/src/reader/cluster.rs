@@ -10,7 +10,7 @@ use kalda_model::CollectTree as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{End, Gap, Position, Ranges, ReadError, Reader, STALLED_LOOK, Start};
-use crate::wait::Wait;
+use crate::polling::Polling;
 
 /// Most transactions end within this time.
 const TRANSACTION_WAIT: Duration = Duration::from_secs(3);
@@ -62,14 +62,14 @@ impl Reader {
 
     /// The topic, as soon as all selected partitions have a leader, or at the deadline.
     async fn await_leaders(&self, deadline: Instant) -> Result<TopicDescription, ReadError> {
-        let mut wait = Wait::start();
+        let wait = Polling::start();
         loop {
             let topic = self.describe().await?;
             let topic = topic.ok_or_else(|| ReadError::NoTopic(self.selection.topic.clone()))?;
             if self.selected(&topic).all(|(_, is_led)| is_led) || Instant::now() >= deadline {
                 return Ok(topic);
             }
-            let _late = timeout_at(deadline, wait.until_event(&self.admin)).await;
+            let _late = timeout_at(deadline, wait.pause()).await;
         }
     }
 

@@ -7,7 +7,7 @@ use kalda_client::{Admin, Boxed, BrokerId, OffsetSpec, TopicPartition};
 use kalda_env::Rng;
 use kalda_extensions::calls::questions;
 use kalda_inspect::calls;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_model::CollectTree as _;
 
 use super::{Bound, ErasurePlace, ErasureTarget, Kind, Mirrors, Order, Query, Reply, SetAside};
@@ -53,7 +53,7 @@ pub struct ErasureReport {
     /// The most that a broker has reported as removed. It forgets some of it at a restart.
     removed: BTreeMap<(Kind, Option<i32>, i32), ErasurePlace>,
     clean_rounds: u32,
-    wait: Wait,
+    wait: Polling,
     /// Whether the last round has asked for the backups.
     were_backups_due: bool,
 }
@@ -112,7 +112,7 @@ pub async fn prepare(
         let all = admin.list_offsets(&latest).await?.into_iter();
         all.map(|(at, listed)| Ok((listed.map_err(Error::about(&at))?, at))).collect::<Result<_>>()
     };
-    let ends: Vec<_> = Retries::new(LEADER_WAIT).until_event(admin).repeat(list).await?;
+    let ends: Vec<_> = Retries::new(LEADER_WAIT).repeat(list).await?;
     let mut bounds = BTreeMap::new();
     for (listed, at) in ends {
         let mut end = listed.offset.map_or(0, |offset| offset.0);
@@ -139,7 +139,7 @@ pub async fn prepare(
 /// # Errors
 /// The cluster refuses, or does not respond. In the second case the order may be stored.
 pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
-    let (mut query, mut wait) = (Query::Place(order.to_string()), Wait::start());
+    let (mut query, wait) = (Query::Place(order.to_string()), Polling::start());
     while wait.waited() < ORDER_WAIT {
         let Reply::Orders(texts) = ask_any(admin, topic, &query).await? else {
             return refuse("the broker has not stored the order");
@@ -150,7 +150,7 @@ pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
         }
         // The controller has stored it, but the metadata of the broker is behind.
         if std::mem::replace(&mut query, Query::List) == Query::List {
-            wait.until_event(admin).await;
+            wait.pause().await;
         }
     }
     Err(waiting_for("a broker to show the erasure. It is ordered; follow it with --resume"))
@@ -231,7 +231,7 @@ impl ErasureReport {
             places: Vec::new(),
             removed,
             clean_rounds: 0,
-            wait: Wait::start(),
+            wait: Polling::start(),
             were_backups_due: false,
         }
     }
@@ -256,23 +256,19 @@ impl ErasureReport {
             .unwrap_or_default()
     }
 
-    /// Asks until the erasure is complete, or has to wait for a place. The reports of one caller share a `wait`.
+    /// Asks until the erasure is complete, or has to wait for a place.
     ///
     /// # Errors
     /// As [`ErasureReport::ask_all`].
-    pub fn advance<'a>(
-        &'a mut self,
-        admin: &'a Admin,
-        wait: &'a mut Wait,
-    ) -> Boxed<'a, Result<()>> {
+    pub fn advance<'a>(&'a mut self, admin: &'a Admin) -> Boxed<'a, Result<()>> {
         Box::pin(async move {
-            wait.restart();
+            let wait = Polling::start();
             for _ in 0..ROUNDS_MAX {
                 if self.is_complete() {
                     break;
                 }
                 if self.is_waiting() {
-                    wait.until_event(admin).await;
+                    wait.pause().await;
                 }
                 self.round(admin).await?;
                 if self.open().any(|(_, place)| !place.kind.comes_last()) {
@@ -283,13 +279,13 @@ impl ErasureReport {
         })
     }
 
-    /// Asks every registered broker once, also those without a replica. After an open round, it first waits for an event.
+    /// Asks every registered broker once, also those without a replica. After an open round, it first pauses.
     ///
     /// # Errors
     /// A broker refuses. One that does not respond is a place that is not done.
     pub async fn ask_all(&mut self, admin: &Admin) -> Result<()> {
         if self.is_waiting() {
-            self.wait.until_event(admin).await;
+            self.wait.pause().await;
         }
         self.round(admin).await
     }

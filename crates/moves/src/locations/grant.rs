@@ -89,7 +89,7 @@ async fn refusal(
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: true };
     let ask = || async { Ok::<_, Error>(admin.connection(broker).await?.call(&request).await?) };
-    let mut responses = Retries::in_cluster(admin).repeat(ask).await?.responses.into_iter();
+    let mut responses = Retries::default().repeat(ask).await?.responses.into_iter();
     let refused = responses.find(|it| it.error_code == ErrorCode::PolicyViolation.code());
     Ok(refused.map(|it| it.error_message.unwrap_or_default()))
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use kalda_client::OffsetSpec::Latest;
 use kalda_client::TopicPartition;
-use kalda_inspect::wait::Wait;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -56,7 +55,7 @@ pub(super) async fn run(
     copied: &Mutex<Copied>,
 ) -> Result<()> {
     let (mut source, target, mut memory) = (plan.connect(host)?, host.client()?, Memory::default());
-    let mut wait = Wait::start();
+
     loop {
         let (began, mut has_failed, mut is_refused) = (Instant::now(), false, false);
         let retries = host.retries();
@@ -90,7 +89,7 @@ pub(super) async fn run(
             biased;
             () = host.until(&is_asked) => {}
             () = sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)) => {}
-            () = memory.erasures.until_new(&source, &mut wait), if !has_failed => {}
+            () = memory.erasures.until_new(&source), if !has_failed => {}
         }
         if is_refused {
             // What another source lacks has not been deleted.
@@ -98,7 +97,7 @@ pub(super) async fn run(
         }
         if has_failed {
             // The operator may have corrected the file, or recovered the source with lower leader epochs.
-            (source, wait) = (plan.connect(host)?, Wait::start());
+            source = plan.connect(host)?;
         }
     }
 }

@@ -12,7 +12,7 @@ use kalda_client::{Admin, TopicPartition, Uuid};
 use kalda_extensions::calls::questions;
 use kalda_extensions::state::ledger::Entry;
 use kalda_inspect::calls;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_model::CollectTree as _;
 use tokio::time::Instant;
 
@@ -38,8 +38,6 @@ pub(super) struct Erasures {
     read: Option<i64>,
     /// By the id in the source.
     topics: BTreeMap<String, Followed>,
-    /// For the erasures in the target.
-    wait: Wait,
 }
 
 #[derive(Default)]
@@ -83,16 +81,16 @@ impl Erasures {
     }
 
     /// Returns when the source has an entry that is not read yet. Never, if the source cannot tell.
-    pub(super) async fn until_new(&self, source: &Admin, wait: &mut Wait) {
+    pub(super) async fn until_new(&self, source: &Admin) {
         let query = questions::erasures_after(self.read.unwrap_or(0));
-        wait.restart();
+        let wait = Polling::start();
         while self.are_known()
             && let Ok(Some(ledger)) = calls::ask_any(source, &query).await
         {
             if Some(ledger.last_sequence) > self.read {
                 return;
             }
-            wait.until_event(source).await;
+            wait.pause().await;
         }
         std::future::pending().await
     }
@@ -112,7 +110,7 @@ impl Erasures {
                 continue;
             };
             while began.elapsed() < ROUND_MAX {
-                match followed.step(target, copy, &mut self.wait).await {
+                match followed.step(target, copy).await {
                     Ok(true) => continue,
                     Ok(false) => problems.extend(followed.lateness().map(|why| problem(copy, why))),
                     Err(error) => problems.push(problem(copy, error)),
@@ -143,12 +141,7 @@ impl Erasures {
 
 impl Followed {
     /// Returns whether it has completed an erasure.
-    async fn step(
-        &mut self,
-        target: &Admin,
-        copy: &TopicDescription,
-        wait: &mut Wait,
-    ) -> Result<bool> {
+    async fn step(&mut self, target: &Admin, copy: &TopicDescription) -> Result<bool> {
         let topic = copy.name.as_str();
         let Some((entry, since)) = self.due.first() else { return Ok(false) };
         let report = match &mut self.report {
@@ -173,10 +166,10 @@ impl Followed {
         if !report.order.bounds.is_empty() {
             // Each time, because a user of the target can close the order.
             erase::place(target, topic, &report.order).await?;
-            report.advance(target, wait).await?;
+            report.advance(target).await?;
             // The erasure in the source waits. One that takes longer must not delay every round.
             while !report.is_complete() && since.elapsed() < ROUND_MAX {
-                report.advance(target, wait).await?;
+                report.advance(target).await?;
             }
             if !report.is_complete() {
                 return Ok(false);

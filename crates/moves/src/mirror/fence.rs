@@ -186,7 +186,7 @@ impl<'a> Fence<'a> {
         for (name, own) in &self.topics {
             self.write((name, own), Some(value), Mode::Change).await?;
         }
-        Retries::in_cluster(self.source).repeat(|| self.is_applied(value)).await
+        Retries::default().repeat(|| self.is_applied(value)).await
     }
 
     async fn check(&self) -> Result<()> {

@@ -10,7 +10,7 @@ use kalda_client::{Admin, TopicPartition, Uuid};
 use kalda_extensions::state::hold::ERASURES;
 use kalda_extensions::state::mirror::is_copy;
 use kalda_inspect::calls;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
@@ -123,13 +123,13 @@ pub(super) async fn copier(target: &Admin) -> Result<String> {
 
 /// The brokers release the holds of switched topics, but only while they have the plan.
 pub(super) async fn await_release(target: &Admin) {
-    let mut wait = Wait::start();
+    let wait = Polling::start();
     let waiting = async {
         for node in target.nodes().await.unwrap_or_default() {
             let question = query::mirror();
             let ask = || calls::ask(target, node.id, &question);
             while ask().await.ok().flatten().is_some_and(|it| it.is_holding) {
-                wait.until_event(target).await;
+                wait.pause().await;
             }
         }
     };

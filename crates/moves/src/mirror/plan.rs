@@ -166,7 +166,7 @@ impl MirrorPlan {
     /// A broker's client of the source. No error quotes the file, because it has secrets.
     pub(super) fn connect(&self, host: &dyn Host) -> Result<Admin> {
         let mut login = self.login()?;
-        let translated = crate::dialects::translate(&mut login).map_err(drop);
+        let translated = kalda_operations::dialects::translate(&mut login).map_err(drop);
         let builder = Client::builder(&self.servers)
             .client_id("kalda-mirror")
             .environment(host.environment())

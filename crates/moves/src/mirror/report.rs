@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_inspect::calls;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_model::Tree as _;
 use serde::{Deserialize, Serialize};
 
@@ -167,19 +167,19 @@ pub async fn status(target: &Admin) -> Result<Status> {
 /// # Errors
 /// As for [`status`].
 pub async fn await_begin(target: &Admin) -> Result<Status> {
-    let mut wait = Wait::start();
+    let wait = Polling::start();
     loop {
         let status = status(target).await?;
         if status.has_begun || wait.waited() > WAIT_MAX {
             return Ok(status);
         }
-        wait.until_event(target).await;
+        wait.pause().await;
     }
 }
 
 /// Asks the brokers for new rounds until they report none of the `accepted` problems.
 pub(super) async fn await_accepted(target: &Admin, accepted: &[String]) -> Result<()> {
-    let mut wait = Wait::start();
+    let wait = Polling::start();
     let is_accepted =
         |problem: &Problem| accepted.iter().any(|text| problem.text.starts_with(text));
     loop {
@@ -188,7 +188,7 @@ pub(super) async fn await_accepted(target: &Admin, accepted: &[String]) -> Resul
             return Ok(());
         }
         query::tell_all(target, Query::RetryMirror).await?;
-        wait.until_event(target).await;
+        wait.pause().await;
     }
 }
 

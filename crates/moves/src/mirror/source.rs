@@ -47,7 +47,7 @@ pub(super) async fn check_identity(clusters: Clusters<'_>, plan: &MirrorPlan) ->
 /// A cursor notices by itself if records have gone back, but ACLs and offsets do not show it. Callers read those first,
 /// because a request can wait through a restart of the source.
 pub(super) async fn check_history(source: &Admin, known: Option<&Stamp>) -> Result<Option<Stamp>> {
-    let mut retries = Retries::new(LAG_MAX).until_event(source);
+    let mut retries = Retries::new(LAG_MAX);
     loop {
         let Some(life) = ask(source, &questions::life()).await?.flatten() else { return Ok(None) };
         let relation = known.map_or(Relation::Past, |it| life.relation_to(it));

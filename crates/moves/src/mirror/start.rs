@@ -89,7 +89,7 @@ pub async fn start_with(
         let lines: Vec<_> = changes.problems.into_iter().map(|it| it.text).collect();
         return refuse(format!("nothing was changed, because of this:\n  {}", lines.join("\n  ")));
     }
-    crate::totals::check(target, &Vec::from_iter(&changes.new)).await?;
+    kalda_operations::totals::check(target, &Vec::from_iter(&changes.new)).await?;
     let granting = if options.is_dry_run { Granting::DryRun } else { Granting::Write };
     ensure_allowed(target, &plan.locations(), granting, notes).await?;
     if !options.is_dry_run {

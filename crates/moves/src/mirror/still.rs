@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{CommittedOffsets, OffsetSpec::Latest};
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_model::CollectTree as _;
 use tokio::time::{Instant, sleep_until};
 
@@ -21,7 +21,6 @@ use super::views::Views;
 use super::{Clusters, MirrorPlan, Problem, bounds, groups, status};
 use crate::error::{refuse, waiting_for};
 use crate::leaders::Offsets;
-use crate::manifest::OFFSETS_TOPIC;
 use crate::query::{self, Query};
 use crate::retries::next_look;
 use crate::{Notes, Result};
@@ -49,10 +48,7 @@ pub(super) async fn await_still(
     let (mut leaky, mut transactions) = (fence.filter(|it| it.has_gap()), Transactions::default());
     let (began, mut planner) = (Instant::now(), Planner::default());
     let (mut last, mut since, mut noted) = (Still::default(), began, began);
-    let here = TargetTopics::read(clusters.target).await;
-    let topics = here.iter().flat_map(|here| chosen(here, &options.scope)).map(|it| &*it.name);
-    let topics = Vec::from_iter(topics.chain([OFFSETS_TOPIC]).map(str::to_owned));
-    let (mut in_source, mut in_target) = (Wait::for_records(&topics), Wait::for_records(&topics));
+    let wait = Polling::start();
     let mut has_urged = false;
     loop {
         let asked = Instant::now();
@@ -90,8 +86,7 @@ pub(super) async fn await_still(
         }
         tokio::select! {
             biased;
-            () = in_source.until_event(clusters.source) => {}
-            () = in_target.until_event(clusters.target) => {}
+            () = wait.pause() => {}
             () = sleep_until(next_look(LOOK_PAUSE, since + options.quiet)) => {}
         }
     }

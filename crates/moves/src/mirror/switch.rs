@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use kalda_client::admin::{AlterOp, ConfigResource, TopicDescription};
 use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec::Latest};
+use kalda_inspect::polling::Polling;
 use kalda_inspect::schemas::copy::OtherRegistry;
-use kalda_inspect::wait::Wait;
 
 use super::access::Access;
 use super::epochs::{self, Above};
@@ -137,10 +137,7 @@ pub async fn switch_with(
     }
     let hanging = save_hanging(target, &here, scope, hanging).await?;
     let names = Vec::from_iter(topics.iter().map(|it| it.name.as_str()));
-    match Retries::in_cluster(target)
-        .repeat(|| epochs::raise(source, target, &names, Above::Both))
-        .await
-    {
+    match Retries::default().repeat(|| epochs::raise(source, target, &names, Above::Both)).await {
         Err(Error::Refused(why)) => notes(format!("Clients must start again, because {why}.")),
         raised => raised?,
     }
@@ -276,7 +273,7 @@ async fn close(target: &Admin, scope: &Scope) -> Result<Closed> {
     let here = TargetTopics::read(target).await?;
     let topics = chosen(&here, scope);
     set_state(target, &here, &topics, SWITCHING).await?;
-    let ends = Retries::in_cluster(target).repeat(|| final_ends(target, &topics)).await?;
+    let ends = Retries::default().repeat(|| final_ends(target, &topics)).await?;
     Ok(Closed { here, ends, hanging: Offsets::new() })
 }
 
@@ -345,7 +342,7 @@ async fn prepare_fence<'a>(
 ) -> Result<Fence<'a>> {
     let wanted = fenced(clusters, plan, &options.scope).await?;
     let names = Vec::from_iter(wanted.iter().map(|it| it.name.clone()));
-    let mut wait = Wait::for_records(&names);
+    let wait = Polling::start();
     let all = Vec::from_iter(wanted.iter().flat_map(partitions));
     let there = requests::offsets(clusters.source, all.clone(), Latest).await?;
     loop {
@@ -360,7 +357,7 @@ async fn prepare_fence<'a>(
         if wait.waited() >= options.timeout {
             return refuse(format!("nothing was switched, because {why}"));
         }
-        wait.until_event(clusters.target).await;
+        wait.pause().await;
     }
 }
 

@@ -125,8 +125,7 @@ pub(super) async fn open_transactions(
 ) -> Result<Vec<OpenTransaction>> {
     let partitions = Vec::from_iter(partitions.iter().filter(|(_, end)| **end > 0));
     let names = Vec::from_iter(partitions.iter().map(|(name, _)| (*name).clone()));
-    let mut forgotten =
-        Retries::in_cluster(target).repeat(|| open_below_start(target, &names)).await?;
+    let mut forgotten = Retries::default().repeat(|| open_below_start(target, &names)).await?;
     let (mut described, mut open) = (leaders::producers(target, &names).await?, Vec::new());
     for (partition, &end) in partitions {
         let mut producers = described.remove(partition).unwrap_or_default();
@@ -207,7 +206,7 @@ pub(super) async fn abort_hanging(target: &Admin, topic: &str, finding: Finding)
     let name = TopicPartition::new(topic, finding.partition);
     let ends = Offsets::from([(name.clone(), finding.offset)]);
     let mut hanging = open_transactions(target, &ends).await?;
-    let (count, mut retries) = (hanging.len(), Retries::in_cluster(target));
+    let (count, mut retries) = (hanging.len(), Retries::default());
     while !hanging.is_empty() {
         for open in &hanging {
             open.end(target).await?;

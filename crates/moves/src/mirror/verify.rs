@@ -292,7 +292,7 @@ impl Reader<'_> {
 
     /// The leader may have moved since the comparison began.
     async fn fetch_from_leader(&mut self) -> Result<Vec<Bytes>> {
-        let mut retries = Retries::new(RETRY_TIME).until_event(self.admin);
+        let mut retries = Retries::new(RETRY_TIME);
         loop {
             match self.fetch().await {
                 Err(error) => retries.after(error).await?,

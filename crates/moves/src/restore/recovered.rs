@@ -178,7 +178,7 @@ impl Recovered {
                 Err(waiting_for("the recovered topics"))
             }
         };
-        let here = Retries::in_cluster(&leaders.admin).repeat(look).await?;
+        let here = Retries::default().repeat(look).await?;
         for tail in self.survey(leaders, &filling.repository, marks, &here).await? {
             let (name, mut end) = (&tail.name, tail.log.end);
             let topic = self.topics.get_mut(&*name.topic).expect("the survey has only these");

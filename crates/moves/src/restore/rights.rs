@@ -9,11 +9,11 @@ use kalda_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use super::point::History;
 use super::{Part, RestoreOptions};
 use crate::cluster_state::ClusterState;
-use crate::denials::{self, Denials, Names};
 use crate::error::refuse;
 use crate::leaders::any_broker;
 use crate::retries::Retries;
 use crate::{Error, Result};
+use kalda_operations::denials::{self, Denials, Names};
 
 /// What the user needs to fill a topic.
 pub(super) fn to_fill(histories: &[History]) -> Vec<Operation> {
@@ -38,7 +38,7 @@ pub(super) async fn denials(
     let names = names.iter().map(|(original, copy)| Names { original, copy });
     // A whole restore brings the ACLs of the old names back by itself.
     let names = names.filter(|names| names.original != names.copy || !options.has(Part::Acls));
-    Denials::plan(admin, &acls, &Vec::from_iter(names)).await
+    Ok(Denials::plan(admin, &acls, &Vec::from_iter(names)).await?)
 }
 
 /// The topics need not exist.
@@ -55,7 +55,7 @@ pub(super) async fn check_topics(
         ..Default::default()
     };
     let ask = || async { Ok::<_, Error>(any_broker(admin).await?.call(&request).await?) };
-    for topic in Retries::in_cluster(admin).repeat(ask).await?.topics {
+    for topic in Retries::default().repeat(ask).await?.topics {
         let name = topic.name.unwrap_or_default();
         let is_allowed = |it: &Operation| topic.topic_authorized_operations & (1 << it.code()) != 0;
         demand(&format!("the topic {name}"), needed.get(&*name).map_or(&[], |it| it), is_allowed)?;

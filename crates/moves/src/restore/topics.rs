@@ -127,7 +127,7 @@ pub(super) async fn check(leaders: &Leaders, planned: &mut [Planned], marks: &Ma
         *exists = true;
         unmarked.extend((!marks.has(&new.name)).then_some(*found));
     }
-    crate::totals::check(&leaders.admin, &missing).await?;
+    kalda_operations::totals::check(&leaders.admin, &missing).await?;
     let ends = leaders.offsets(&unmarked, OffsetSpec::Latest).await?;
     match ends.iter().find(|(_, end)| **end > 0) {
         Some((partition, _)) => taken(&partition.topic, "and has been written to"),
@@ -144,7 +144,7 @@ pub(super) async fn settings(
         planned.iter().filter(|it| it.exists).map(|it| it.new.name.clone()).collect();
     let existing = topic_settings::read(admin, &existing).await?;
     let defaults = match planned.iter().find(|it| !it.exists) {
-        Some(topic) => Retries::in_cluster(admin).repeat(|| defaults(admin, topic.name())).await?,
+        Some(topic) => Retries::default().repeat(|| defaults(admin, topic.name())).await?,
         None => Settings::new(),
     };
     let of_topic = |topic: &Planned| {
@@ -236,7 +236,7 @@ pub(super) async fn create(
             None => Ok((ids, effective)),
         }
     };
-    let (ids, effective) = Retries::in_cluster(admin).repeat(look).await?;
+    let (ids, effective) = Retries::default().repeat(look).await?;
     for topic in planned {
         let (mut differing, here) = (topic.effective.clone(), &effective[&topic.new.name]);
         differing.retain(|name, value| !topic_settings::is_same(value, here.effective.get(name)));

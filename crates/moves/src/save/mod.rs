@@ -219,8 +219,7 @@ async fn copy_round(
     copier.copy(&readable.offsets(&of_groups, OffsetSpec::Latest).await?, notes).await?;
     let groups = readable.groups().await?;
     let admin = &readable.leaders.admin;
-    let restoring =
-        Retries::in_cluster(admin).repeat(|| marks::unfinished_topics(admin, &groups)).await?;
+    let restoring = Retries::default().repeat(|| marks::unfinished_topics(admin, &groups)).await?;
     let mut targets = readable.offsets(&others, OffsetSpec::Latest).await?;
     for name in targets.keys().filter(|name| restoring.contains(&*name.topic)) {
         readable.given_up.insert(name.clone(), "its restore has not ended".to_owned());
@@ -280,14 +279,13 @@ async fn begin(
         readable.offsets(&Vec::from_iter(&outset.topics), OffsetSpec::Earliest).await?;
     let time_ms = moment::choose(readable, notes).await?;
     let groups = readable.groups().await?;
-    let state = Retries::in_cluster(admin)
-        .repeat(|| ClusterState::read(admin, keys, &groups, notes))
-        .await?;
+    let state =
+        Retries::default().repeat(|| ClusterState::read(admin, keys, &groups, notes)).await?;
     let mut described = leaders.refresh().await?;
     described.retain(|topic| !LEFT_OUT.contains(&topic.name.as_str()));
     described.retain(|topic| !topic.name.starts_with(STAGING_PREFIX));
     let left_out = select(&mut described, &scope.selection, outset.previous.as_ref())?;
-    let mut topics = Retries::in_cluster(admin).repeat(|| describe(&leaders, &described)).await?;
+    let mut topics = Retries::default().repeat(|| describe(&leaders, &described)).await?;
     let views: BTreeSet<_> =
         topics.iter().filter(|it| it.source().is_some()).map(|it| &it.name).collect_tree();
     described.retain(|topic| !views.contains(&topic.name));

@@ -10,7 +10,6 @@ use kalda_client::{Admin, ErrorCode};
 use kalda_inspect::calls;
 use kalda_protocol::messages::describe_transactions::DescribeTransactionsRequest;
 
-use super::TRANSACTIONS_TOPIC;
 use super::readable::Readable;
 use crate::error::{refuse, waiting_for};
 use crate::query::{self, Facts};
@@ -22,7 +21,7 @@ const SKEW_MS_MAX: i64 = 60_000;
 
 pub(super) async fn choose(readable: &mut Readable, notes: Notes<'_>) -> Result<i64> {
     let admin = &readable.leaders.admin.clone();
-    let (clocks, is_complete) = Retries::in_cluster(admin).repeat(|| clocks(admin)).await?;
+    let (clocks, is_complete) = Retries::default().repeat(|| clocks(admin)).await?;
     let (earliest, time_ms) = (clocks[0], clocks[clocks.len() - 1]);
     if time_ms - earliest > SKEW_MS_MAX {
         return refuse(format!(
@@ -46,8 +45,8 @@ pub(super) async fn choose(readable: &mut Readable, notes: Notes<'_>) -> Result<
         );
     }
     let is_whole = readable.given_up.is_empty();
-    let retries = if is_whole { Retries::default() } else { Retries::new(readable.retry_time) };
-    let mut retries = retries.until_record(admin, &[TRANSACTIONS_TOPIC]);
+    let mut retries = if is_whole { Retries::default() } else { Retries::new(readable.retry_time) };
+
     for ending in listed.iter().filter(|listed| listed.transaction_state.starts_with("Prepare")) {
         match await_end(admin, &ending.transactional_id, &mut retries).await {
             Ok(()) => retries.on_progress(),

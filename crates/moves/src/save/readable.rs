@@ -35,8 +35,8 @@ impl Readable {
         topics: &[&TopicDescription],
         spec: OffsetSpec,
     ) -> Result<Offsets> {
-        let mut for_leaders = Retries::new(self.retry_time).until_event(&self.leaders.admin);
-        let mut for_responses = Retries::in_cluster(&self.leaders.admin);
+        let mut for_leaders = Retries::new(self.retry_time);
+        let mut for_responses = Retries::default();
         loop {
             let (mut wanted, mut leaderless) = (BTreeMap::new(), Vec::new());
             for topic in topics.iter().filter(|topic| self.leaders.exists(topic.id)) {
@@ -62,7 +62,7 @@ impl Readable {
 
     /// All groups whose coordinator is up, or comes soon.
     pub(super) async fn groups(&mut self) -> Result<Vec<GroupListing>> {
-        let mut retries = coordinators::retries(&self.leaders.admin);
+        let mut retries = coordinators::retries();
         loop {
             match coordinators::groups_without(&self.leaders.admin, &self.given_up).await {
                 Ok(groups) => return Ok(groups),
@@ -74,7 +74,7 @@ impl Readable {
 
     /// All transactional ids whose coordinator is up, or comes soon.
     pub(super) async fn transactions(&mut self) -> Result<Vec<TransactionState>> {
-        let mut retries = coordinators::retries(&self.leaders.admin);
+        let mut retries = coordinators::retries();
         loop {
             match coordinators::transactions_without(&self.leaders.admin, &self.given_up).await {
                 Ok(transactions) => return Ok(transactions),

@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::ops::RangeInclusive;
 
+use kalda_operations::Partitioner;
 use kalda_records::RecordView;
-
-use super::route::Partitioner;
 
 /// The most keys in memory, about 200 MB. A topic with more may need several passes.
 pub(super) const KEYS_MAX: usize = 2_000_000;

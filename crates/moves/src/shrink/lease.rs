@@ -59,7 +59,7 @@ impl Lease {
                 topic.leaders.refresh().await?.into_iter().find(|it| it.name == self.staging());
             found.ok_or_else(|| waiting_for("the staging topic, which this user must see"))
         };
-        self.step.staging_id = Retries::in_cluster(&self.admin).repeat(find).await?.id;
+        self.step.staging_id = Retries::default().repeat(find).await?.id;
         Ok(self.step.staging_id)
     }
 
@@ -104,7 +104,7 @@ impl Lease {
     }
 
     async fn send(&self, step: ShrinkStep) -> Result<State> {
-        Retries::in_cluster(&self.admin).repeat(|| self.send_once(&step)).await
+        Retries::default().repeat(|| self.send_once(&step)).await
     }
 
     async fn send_once(&self, step: &ShrinkStep) -> Result<State> {

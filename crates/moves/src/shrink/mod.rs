@@ -19,7 +19,9 @@ use std::time::Duration;
 
 use kalda_client::OffsetSpec::{Earliest, Latest};
 use kalda_client::{Admin, CommittedOffset, TopicPartition, Uuid};
+use kalda_inspect::polling::Polling;
 use kalda_model::CollectTree as _;
+use kalda_operations::Partitioner;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::error::{refuse, waiting_for};
@@ -38,7 +40,6 @@ use topic::{Group, Topic};
 
 pub use plan::{GroupPlan, ShrinkPlan};
 pub use rebalance::await_rebalances;
-pub use route::Partitioner;
 
 /// How long the logs and the groups must stand still. Consumers without a group reach the end meanwhile.
 const QUIET: Duration = Duration::from_secs(1);
@@ -273,7 +274,7 @@ impl Work<'_> {
 
     /// Waits until the running groups have read what is copied, and the copy is close to the end.
     async fn catch_up(&self, merge: &mut Merge) -> Result<()> {
-        let (mut wait, read_ends) = (self.topic.wait(), merge.last().read_ends.clone());
+        let (wait, read_ends) = (Polling::start(), merge.last().read_ends.clone());
         let mut noted = Instant::now();
         loop {
             let (round, ends) = (Instant::now(), self.topic.offsets(Latest).await?);
@@ -290,7 +291,7 @@ impl Work<'_> {
                 if !groups.iter().any(may_run) {
                     return Ok(());
                 }
-                wait.until_event(self.topic.admin()).await;
+                wait.pause().await;
                 continue;
             }
             if wait.waited() >= self.options.timeout {
@@ -300,7 +301,7 @@ impl Work<'_> {
                 (self.notes)(format!("Waiting, {}", because(&obstacles)));
                 noted = Instant::now();
             }
-            wait.until_event(self.topic.admin()).await;
+            wait.pause().await;
         }
     }
 
@@ -315,7 +316,7 @@ impl Work<'_> {
         self.lease.next_phase().await?;
         self.topic.final_ends(self.lease.staging()).await?;
         let (mut last, mut since, mut is_fetched) = (None, Instant::now(), false);
-        let mut wait = self.topic.wait();
+        let wait = Polling::start();
         loop {
             let (asked, producers) = (Instant::now(), self.topic.producers().await?);
             // Only markers can still be appended, and none once all transactions have ended.
@@ -329,8 +330,7 @@ impl Work<'_> {
             }
             let mut look = self.look(merge, &ends).await?;
             look.obstacles.extend(producers.open);
-            let consumers =
-                Retries::in_cluster(self.topic.admin()).repeat(|| self.topic.consumers()).await?;
+            let consumers = Retries::default().repeat(|| self.topic.consumers()).await?;
             is_fetched |= consumers.is_fetched;
             look.obstacles.extend(self.slow_committer(merge, &look.groups).filter(|_| is_fetched));
             let stopped = Vec::from_iter(look.groups.iter().filter(|it| !it.has_members));
@@ -352,7 +352,7 @@ impl Work<'_> {
             }
             // A fetch is no event.
             let due = next_look(LOOK_PAUSE, since + QUIET);
-            let _due = timeout_at(due, wait.until_event(self.topic.admin())).await;
+            let _due = timeout_at(due, wait.pause()).await;
         }
     }
 
@@ -446,7 +446,7 @@ async fn await_served(old: &Topic, shrunk: &Shrunk) -> Result<()> {
             Ok(new)
         }
     };
-    Retries::in_cluster(old.admin()).repeat(find).await?.offsets(Latest).await?;
+    Retries::default().repeat(find).await?.offsets(Latest).await?;
     for group in &shrunk.groups {
         old.admin().list_group_offsets(&group.id).await?;
     }

@@ -1,11 +1,12 @@
 //! Looks at a topic and its clients, and says what a shrink would do. It changes nothing.
 
 use kalda_client::OffsetSpec::{Earliest, Latest};
+use kalda_operations::Partitioner;
 
 use super::lease::Lease;
 use super::order::{self, Order, Trial};
 use super::room::Room;
-use super::route::{Checkpoint, Partitioner, Positions, Route};
+use super::route::{Checkpoint, Positions, Route};
 use super::source::{Grain, Source};
 use super::topic::{Group, Topic};
 use super::{KeyOrder, QUIET, ShrinkOptions};

@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_client::admin::GroupDescription;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use tokio::time::{Instant, timeout_at};
 
 use super::{ShrinkOptions, Shrunk};
-use crate::manifest::OFFSETS_TOPIC;
 
 /// A group that comes after a slow one still gets this time to respond.
 const GROUP_WAIT_MIN: Duration = Duration::from_secs(1);
@@ -35,13 +34,13 @@ pub async fn await_rebalances(
 
 /// Returns false for a group without members: consumers that assign their own partitions never rebalance.
 async fn rebalances(admin: &Admin, options: &ShrinkOptions, id: &str) -> bool {
-    let mut wait = Wait::for_records([OFFSETS_TOPIC]);
+    let wait = Polling::start();
     loop {
         match admin.describe_group(id).await {
             Ok(group) if group.members.is_empty() => return false,
             Ok(group) if has_rebalanced(&group, options) => return true,
             Err(error) if !error.is_retriable() => return false,
-            _ => wait.until_event(admin).await,
+            _ => wait.pause().await,
         }
     }
 }

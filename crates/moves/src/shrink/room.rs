@@ -32,9 +32,7 @@ impl Room {
     /// `bytes` has the size of each new partition.
     pub(super) async fn in_partitions(topic: &Topic, bytes: &[u64]) -> Result<Self> {
         let mut room = Self::default();
-        let Some(limit) =
-            Retries::in_cluster(topic.admin()).repeat(|| partition_limit(topic)).await?
-        else {
+        let Some(limit) = Retries::default().repeat(|| partition_limit(topic)).await? else {
             return Ok(room);
         };
         let (largest, name) = (bytes.iter().copied().max().unwrap_or(0), &topic.described.name);

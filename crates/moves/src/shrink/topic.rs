@@ -8,7 +8,6 @@ use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
 use kalda_inspect::calls;
-use kalda_inspect::wait::Wait;
 use kalda_model::CollectTree as _;
 use kalda_protocol::messages::write_txn_markers::{ImportPartition, WriteTxnMarkersRequest};
 use parking_lot::Mutex;
@@ -20,7 +19,6 @@ use crate::error::{check, refuse, waiting_for};
 use crate::hold::Needs;
 use crate::import::{REQUEST_PARTITIONS, empty_batch};
 use crate::leaders::{self, Leaders};
-use crate::manifest::OFFSETS_TOPIC;
 use crate::query::{self, Consumers};
 use crate::retries::Retries;
 use crate::{Error, Result, coordinators, topic_settings};
@@ -214,22 +212,17 @@ impl Topic {
     pub(super) async fn leave_offset_zero(&self, ends: &Positions) -> Result<()> {
         let empty = Vec::from_iter((0..ends.len()).filter(|at| ends[*at] == 0));
         let import = ImportPartition { records: empty_batch(0), ..ImportPartition::default() };
-        Retries::in_cluster(self.admin()).repeat(|| self.import(&empty, &import)).await.map(drop)
+        Retries::default().repeat(|| self.import(&empty, &import)).await.map(drop)
     }
 
     /// The committed ends of the logs, once all brokers have seen the pause.
     pub(super) async fn final_ends(&self, staging: &str) -> Result<Positions> {
-        Retries::in_cluster(self.admin()).repeat(|| self.is_paused_everywhere(staging)).await?;
+        Retries::default().repeat(|| self.is_paused_everywhere(staging)).await?;
         // A leader refuses this while producers may write.
         let look =
             ImportPartition { log_end_offset: -1, is_mirrored: true, ..ImportPartition::default() };
         let all = Vec::from_iter(0..self.count());
-        Retries::in_cluster(self.admin()).repeat(|| self.import(&all, &look)).await
-    }
-
-    /// A wait for the producers and the groups of the topic.
-    pub(super) fn wait(&self) -> Wait {
-        Wait::for_records([&self.described.name, OFFSETS_TOPIC])
+        Retries::default().repeat(|| self.import(&all, &look)).await
     }
 
     /// The staging topics of the pauses that a broker has seen.

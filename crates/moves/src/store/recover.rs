@@ -306,7 +306,7 @@ impl Recovery {
         /// The first attempts of a broker can fail, for example before it knows its new internal topic.
         const FAILING_MAX: Duration = Duration::from_secs(3);
         let (mut retries, mut fewest, mut failing_since) =
-            (Retries::new(RETRY_TIME).until_event(admin), usize::MAX, None);
+            (Retries::new(RETRY_TIME), usize::MAX, None);
         loop {
             let (lacking, is_listed) = self.lacking(admin).await?;
             let Some((name, broker)) = lacking.first() else {

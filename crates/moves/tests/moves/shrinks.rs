@@ -3,9 +3,8 @@
 use kalda_client::ErrorCode;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_client::producer::partition_of_key;
-use kalda_moves::shrink::{
-    GroupPlan, KeyOrder, Partitioner, Shrink, ShrinkOptions, Shrunk, await_rebalances,
-};
+use kalda_moves::shrink::{GroupPlan, KeyOrder, Shrink, ShrinkOptions, Shrunk, await_rebalances};
+use kalda_operations::Partitioner;
 use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use kalda_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use kalda_records::{BatchBuilder, BatchOptions, BatchView};

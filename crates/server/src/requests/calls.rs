@@ -11,7 +11,7 @@ use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 
 use super::dispatch::RequestContext;
 use super::metrics::{clients, topic_bytes};
-use super::{backup, changes, copies, deleted, events, jobs, keys, queues, registry, usage};
+use super::{backup, changes, copies, deleted, jobs, keys, queues, registry, usage};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::replicas::{losses, space, tier};
@@ -36,7 +36,7 @@ pub(crate) async fn serve(
         Call::Table(topic) => Ok(serde_json::json!(jobs::of_table(cx, topic)).to_string()),
         Call::Usage(topic) => Box::pin(usage::serve(cx, topic)).await,
         Call::Queue(query) => Box::pin(queues::serve(cx, query)).await,
-        Call::Events(query) => Ok(Box::pin(events::serve(cx, query)).await),
+
         Call::Life => Ok(serde_json::json!(broker.cluster.history.life(&broker.node)).to_string()),
         Call::Changes => Ok(serde_json::json!(changes::history(&broker.node)).to_string()),
         Call::Deleted => Ok(Box::pin(deleted::serve(cx, &request.kalda_selection)).await),

@@ -83,7 +83,7 @@ mod tests {
     /// The topics 10, 20 and 30, of which two fill a page.
     fn image() -> Image {
         let mut delta = Delta::new(&Image::default());
-        let owner = Notes::Deletions.resource();
+        let owner = kalda_metadata::Notes::Deletions.resource();
         let partitions = vec![Partition::default(); PAGE_PARTITIONS / 2];
         for (id, name) in [(10, "a"), (20, "b"), (30, "a")] {
             let head = Head { name: name.to_owned(), deleted_ms: 0, until_ms: 1, source: None };

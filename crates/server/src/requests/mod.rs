@@ -13,7 +13,6 @@ pub(crate) mod controlled;
 mod copies;
 mod deleted;
 pub(crate) mod dispatch;
-mod events;
 pub(crate) mod gate;
 pub(crate) mod handlers;
 mod holds;

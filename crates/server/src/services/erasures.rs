@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_extensions::jobs::{self, State};
-use kalda_inspect::wait::Wait;
 use kalda_model::Tree as _;
 use kalda_moves::Error;
 use kalda_moves::erase::ErasureReport;
@@ -44,7 +43,7 @@ pub(crate) async fn run(broker: Arc<Broker>) {
 
 async fn follow(broker: &Arc<Broker>) {
     let (mut published, mut all) = (broker.node.subscribe(), BTreeMap::new());
-    let (mut admin, mut wait) = (None, Wait::start());
+    let mut admin = None;
     loop {
         sleep(PAUSE).await;
         let (seen, mut orders) = {
@@ -55,7 +54,7 @@ async fn follow(broker: &Arc<Broker>) {
         let is_idle = orders.is_empty();
         if is_idle || !is_first_with(broker, jobs::QUERY).await {
             orders.clear();
-            (admin, wait) = (None, Wait::start());
+            admin = None;
         }
         all.retain(|key, _| orders.contains_key(key));
         broker.erasures.lock().retain(|key, _| orders.contains_key(key));
@@ -65,7 +64,7 @@ async fn follow(broker: &Arc<Broker>) {
             let admin =
                 admin.get_or_insert_with(|| client(broker, "kalda-erasures").map(|it| it.admin()));
             let status = match admin {
-                Ok(admin) => followed.advance(broker, admin, &mut wait).await,
+                Ok(admin) => followed.advance(broker, admin).await,
                 Err(error) => Err(error.clone()),
             };
             broker
@@ -81,19 +80,14 @@ async fn follow(broker: &Arc<Broker>) {
 
 impl Followed {
     /// Returns the state of the job, and its detail.
-    async fn advance(
-        &mut self,
-        broker: &Broker,
-        admin: &Admin,
-        wait: &mut Wait,
-    ) -> Result<(State, String), Error> {
+    async fn advance(&mut self, broker: &Broker, admin: &Admin) -> Result<(State, String), Error> {
         let (report, now_ms) = (&mut self.report, broker.node.clock.wall_ms().0);
         let is_due = self.done_ms.is_some_and(|done_ms| now_ms - done_ms >= REPORT_MS);
         if is_due {
             // A broker may have returned with an old disk, or the backups may have moved.
             *report = ErasureReport::new(&report.topic, report.order.clone());
         }
-        report.advance(admin, wait).await?;
+        report.advance(admin).await?;
         let (topic, id) = (&report.topic, report.order.id);
         if !report.is_complete() {
             self.done_ms = None;

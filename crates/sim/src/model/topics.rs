@@ -9,8 +9,9 @@ use kalda_client::admin::{
 };
 use kalda_client::{Admin, ErrorCode, TopicPartition};
 use kalda_moves::Error;
-use kalda_moves::deleted::{self, Remains};
-use kalda_moves::shrink::{GroupPlan, Partitioner, Shrink, ShrinkOptions};
+use kalda_moves::shrink::{GroupPlan, Shrink, ShrinkOptions};
+use kalda_operations::Partitioner;
+use kalda_operations::deleted::{self, Remains};
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterableConfig,
 };
@@ -103,7 +104,7 @@ impl Player {
                 Some(deleted) if !deleted.lacks().is_empty() => {
                     Err(Error::Refused(deleted.lacks().join("; ")))
                 }
-                Some(deleted) => deleted.undelete(admin, name).await,
+                Some(deleted) => Ok(deleted.undelete(admin, name).await?),
                 // An earlier attempt may have succeeded.
                 None => Ok(admin.describe_topic(&name.into(), 1).await.map(drop)?),
             }

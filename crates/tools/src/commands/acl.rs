@@ -1,6 +1,6 @@
 //! `kalda acl`: the usual ACLs in a few words.
 
-use kalda_inspect::users::{filter_of, why_useless};
+use kalda_operations::users::{filter_of, why_useless};
 use kalda_security::{
     Acl, CLUSTER_NAME, Host, Operation, PatternKind, Permission, Principal, ResourceKind,
 };
@@ -11,8 +11,9 @@ use super::{Command, Request};
 use crate::failure::{Failure, Outcome};
 use crate::kafka::acls;
 use crate::kafka::acls::explain::{Change, Question, connection};
-use crate::kafka::acls::text::{operation, quoted};
 use crate::options::Format;
+use crate::words::operation;
+use crate::words::quoted;
 
 /// The options that name a resource.
 const RESOURCES: [(&str, ResourceKind); 3] = [

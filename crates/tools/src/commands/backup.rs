@@ -14,7 +14,8 @@ use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_moves::locations::{Granting, ensure_allowed};
 use kalda_moves::schedule::{self, Awaited, Status, facts};
-use kalda_moves::{Keep, Repository, SaveOptions, Scope, Selection, Summary, duration_ms};
+use kalda_moves::{Keep, Repository, SaveOptions, Scope, Selection, Summary};
+use kalda_operations::units::duration_ms;
 use serde_json::{Value, json};
 
 use super::args::{dry_run, flag, formats, number, option, yes};

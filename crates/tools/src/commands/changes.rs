@@ -8,11 +8,11 @@ use super::args::{formats, option};
 use super::restore::INCOMPLETE;
 use super::{Command, Request};
 use crate::failure::{Failure, Outcome};
-use crate::kafka::acls::text::quoted;
 use crate::moment::moment_ms;
 use crate::options::{Format, Parsed};
 use crate::output::complain;
 use crate::report::{print, time};
+use crate::words::quoted;
 
 pub(super) fn command() -> Command {
     Command::of_cluster(

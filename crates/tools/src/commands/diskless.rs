@@ -37,7 +37,7 @@ fn run_list(request: &Request) -> Outcome {
     let format = Format::of(&request.parsed)?;
     let admin = admin_client(&request.parsed, "kalda-diskless")?.admin();
     block_on(async {
-        let mut diskless = kalda_moves::kinds::all(&admin).await?;
+        let mut diskless = kalda_operations::kinds::all(&admin).await?;
         diskless.retain(|_, kind| kind.has(Feature::Diskless) && !kind.has(Feature::View));
         let replicas = replicas(&admin, &fetch_state(&admin).await?).await?;
         list(&diskless.into_keys().collect_tree(), &replicas, format)

@@ -7,8 +7,8 @@ use std::time::Duration;
 use kalda_client::Admin;
 use kalda_inspect::schemas::copy::OtherRegistry;
 use kalda_model::CollectTree as _;
-use kalda_moves::duration_ms;
 use kalda_moves::mirror::{self, Clusters, MirrorPlan, Scope, StartOptions, Status, SwitchOptions};
+use kalda_operations::units::duration_ms;
 use serde_json::json;
 use tokio::net::TcpStream;
 

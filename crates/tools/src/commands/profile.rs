@@ -1,7 +1,7 @@
 //! `kalda profile`: saves the address and the login of a cluster under a name.
 
 use kalda_client::Properties;
-use kalda_moves::dialects::usual_name;
+use kalda_operations::dialects::usual_name;
 
 use super::args::{brokers, json, operand, setting, settings_file};
 use super::{Command, Request};

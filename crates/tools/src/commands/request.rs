@@ -33,8 +33,8 @@ impl Request {
     }
 
     pub(super) fn require_authorizer(&self) -> Outcome {
-        let acls =
-            self.connected(async |client| Ok(kalda_inspect::users::acls(&client.admin()).await?));
+        let acls = self
+            .connected(async |client| Ok(kalda_operations::users::acls(&client.admin()).await?));
         match acls {
             Ok(None) => Err(Failure::Message(
                 "The cluster has no authorizer, so it has no ACLs. `kalda start --secure` starts one that has.".to_owned(),

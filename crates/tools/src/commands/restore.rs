@@ -163,7 +163,7 @@ fn pairs(parsed: &Parsed, option: &str) -> Outcome<BTreeMap<String, String>> {
 pub(crate) fn settings(parsed: &Parsed) -> Outcome<BTreeMap<String, String>> {
     let mut all = pairs(parsed, "config")?;
     for (name, value) in &mut all {
-        *value = kalda_moves::units::plain(name, value);
+        *value = kalda_operations::units::plain(name, value);
     }
     Ok(all)
 }

@@ -10,7 +10,7 @@ use kalda_inspect::usage::Survey;
 use kalda_metadata::VIEW_SOURCE;
 use kalda_metadata::config::topic_key;
 use kalda_model::{CollectTree as _, Tree as _};
-use kalda_moves::kinds::is_internal;
+use kalda_operations::kinds::is_internal;
 
 use crate::failure::Outcome;
 

@@ -2,8 +2,8 @@
 
 use kalda_client::admin::{Operation, QuotaMatch, QuotaPart, Quotas, ResourceKind};
 use kalda_client::{Admin, ErrorCode};
-use kalda_inspect::users::{check_new, check_removal, set_password};
 use kalda_model::CollectTree as _;
+use kalda_operations::users::{check_new, check_removal, set_password};
 use kalda_security::Principal;
 use serde_json::json;
 
@@ -82,8 +82,8 @@ fn describe(request: &Request) -> Outcome {
     const COLUMNS: [&str; 6] = ["PERMISSION", "OPERATION", "RESOURCE", "NAME", "PATTERN", "HOST"];
     let name = request.name();
     request.connected(async |client| {
-        let acls = kalda_inspect::users::acls(&client.admin()).await?.unwrap_or_default();
-        let all = kalda_inspect::users::list(&client.admin(), &acls).await?;
+        let acls = kalda_operations::users::acls(&client.admin()).await?.unwrap_or_default();
+        let all = kalda_operations::users::list(&client.admin(), &acls).await?;
         let unknown = || super::request::unknown("user", name, all.iter().map(|it| &*it.name));
         let mechanisms = &all.iter().find(|it| it.name == name).ok_or_else(unknown)?.mechanisms;
         let own = acls.iter().filter(|it| it.principal == Principal::user(name));
@@ -129,7 +129,7 @@ fn alter(request: &Request) -> Outcome {
     request.connected(async |client| {
         let admin = client.admin();
         check_right(request, &admin).await?;
-        let all = kalda_inspect::users::list(&admin, &[]).await?;
+        let all = kalda_operations::users::list(&admin, &[]).await?;
         if all.iter().all(|it| it.name != name) {
             return Err(super::request::unknown("user", name, all.iter().map(|it| &*it.name)));
         }

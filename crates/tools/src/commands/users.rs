@@ -7,8 +7,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Arg;
 use kalda_client::{Admin, Error, Properties};
 use kalda_env::{OsRng, Rng as _};
-use kalda_inspect::users::{self, Role};
-use kalda_moves::dialects;
+use kalda_operations::dialects;
+use kalda_operations::users::{self, Role};
 use kalda_security::jaas::JaasConfig;
 
 use super::args::{formats, operand, option};

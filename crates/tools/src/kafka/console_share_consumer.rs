@@ -10,10 +10,10 @@ use crate::call::Call;
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::kafka::console_consumer::formatter::Formatter;
-use crate::kafka::console_consumer::{SIGNAL_CODE, Signals};
 use crate::kafka::features;
 use crate::options::{Arg, CommandLine, Grammar, Parsed, Show};
 use crate::output::{Output, complain, stdout};
+use crate::signals::{SIGNAL_CODE, Signals};
 
 const GRAMMAR: Grammar = Grammar {
     about: "This tool helps to read data from Kafka topics using share groups and outputs it to standard output.",

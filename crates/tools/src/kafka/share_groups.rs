@@ -16,7 +16,6 @@ use crate::connect::{block_on, client, gather};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::kafka::consumer_groups::describe::assignment_text;
 use crate::kafka::consumer_groups::list::of_one_type;
-use crate::kafka::consumer_groups::topics::TopicArg;
 use crate::kafka::consumer_groups::{GroupTool, delete, reset};
 use crate::kafka::features;
 use crate::moment::datetime_ms;
@@ -25,6 +24,7 @@ use crate::options::{
 };
 use crate::output::{Output, complain, stdout};
 use crate::table::{Table, cells};
+use crate::topic_arg::TopicArg;
 
 const GRAMMAR: Grammar = Grammar {
     about: "This tool helps to list, describe, delete and manage the offsets of share groups.",

@@ -12,10 +12,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use kalda_coordinator::share::partition::DeadLetters;
 use kalda_filter::Filter;
-use kalda_inspect::dead_letter::ABOUT;
 use kalda_metadata::config::broker_key;
 use kalda_metadata::{ConfigResource, Image, TopicImage};
 use kalda_model::{BrokerId, Offset, validate_topic_name};
+use kalda_operations::dead_letter::ABOUT;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,

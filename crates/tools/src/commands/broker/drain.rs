@@ -9,7 +9,7 @@ use kalda_client::admin::{
     QuorumReplica, ResourceType,
 };
 use kalda_extensions::settings::DECOMMISSIONED;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 
@@ -219,7 +219,7 @@ impl Work {
 
     /// The orders for the replicas that the partitions have when their current moves are complete.
     async fn first_orders(&self, targets: &[Receiver]) -> Outcome<Orders> {
-        let mut wait = Wait::start();
+        let wait = Polling::start();
         loop {
             let (moving, mut all) = (self.admin.reassignments().await?, self.look().await?);
             for it in &mut all {
@@ -228,7 +228,7 @@ impl Work {
             }
             match self.away(&all, targets) {
                 // A move that began between the two requests looks like one more replica.
-                Err(_) if wait.waited() < CONTRADICTION_MAX => wait.until_event(&self.admin).await,
+                Err(_) if wait.waited() < CONTRADICTION_MAX => wait.pause().await,
                 orders => return orders,
             }
         }
@@ -247,7 +247,7 @@ impl Work {
     async fn move_leaders(&self) -> Outcome {
         let id = self.broker;
         let mut before = None;
-        let (mut wait, mut report_at) = (Wait::start(), REPORT_EVERY);
+        let (mut wait, mut report_at) = (Polling::start(), REPORT_EVERY);
         loop {
             let (led, stuck) = led_by(&self.look().await?, id);
             if led.is_empty() {
@@ -255,7 +255,7 @@ impl Work {
             }
             if before != Some(led.len()) {
                 self.say(&format!("Broker {id}: {} partitions left to move", led.len()))?;
-                wait.restart();
+                wait = Polling::start();
                 report_at = REPORT_EVERY;
             }
             before = Some(led.len());
@@ -264,7 +264,7 @@ impl Work {
                 self.say(&format!("Broker {id}: waiting for {} partitions", led.len()))?;
             }
             self.elect(&led[..led.len().min(self.batch)]).await?;
-            wait.until_event(&self.admin).await;
+            wait.pause().await;
         }
     }
 
@@ -315,7 +315,7 @@ impl Work {
     async fn move_replicas(&self, targets: &[Receiver]) -> Outcome {
         let id = self.broker;
         let mut before = None;
-        let (mut wait, mut report_at) = (Wait::start(), REPORT_EVERY);
+        let (mut wait, mut report_at) = (Polling::start(), REPORT_EVERY);
         loop {
             let moving = self.admin.reassignments().await?;
             let all = self.look().await?;
@@ -325,7 +325,7 @@ impl Work {
             }
             if before != Some(left) {
                 self.say(&format!("Broker {id}: {left} replicas left to move"))?;
-                wait.restart();
+                wait = Polling::start();
                 report_at = REPORT_EVERY;
             }
             before = Some(left);
@@ -347,7 +347,7 @@ impl Work {
             if !moves.is_empty() {
                 self.reassign(moves).await?;
             }
-            wait.until_event(&self.admin).await;
+            wait.pause().await;
         }
     }
 }

@@ -252,7 +252,7 @@ impl Checker<'_> {
         if action == Action::Create
             && rule.permission == Permission::Deny
             && let Some(acl) = Subject::Acl(rule.clone(), operation).acl()
-            && let Some(why) = kalda_inspect::users::why_useless(&acl)
+            && let Some(why) = kalda_operations::users::why_useless(&acl)
         {
             return refuse(format!("this ACL denies nothing. {why}"));
         }

@@ -7,9 +7,9 @@ use kalda_client::admin::{
     Acl, AlterOp, ConfigChange, ConfigResource, FactorChange, NewTopic, ScramChange, TopicRef,
 };
 use kalda_client::{Error, Result};
-use kalda_inspect::users::{MECHANISMS, filter_of};
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_model::CollectTree as _;
+use kalda_operations::users::{MECHANISMS, filter_of};
 use kalda_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
@@ -136,7 +136,7 @@ impl Current {
             self.admin.create_partitions(name, count, &[]).await?;
         }
         let Some(factor) = change.number(REPLICAS) else { return Ok(()) };
-        let mut wait = Wait::start();
+        let wait = Polling::start();
         while wait.waited() < PARTITIONS_WAIT {
             // Described again, because the in-sync replicas may have changed since the plan.
             let topic = self.admin.describe_topic(&TopicRef::Id(self.topics[name].id), 0).await?;
@@ -146,7 +146,7 @@ impl Current {
                 let results = self.admin.alter_reassignments(&targets, FactorChange::Allowed);
                 return results.await?.into_values().collect();
             }
-            wait.until_event(&self.admin).await;
+            wait.pause().await;
         }
         Err(Error::Timeout("the brokers do not know the new partitions".to_owned()))
     }

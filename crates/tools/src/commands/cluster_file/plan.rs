@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_extensions::settings::is_topic_state;
-use kalda_inspect::users::{ITERATIONS, MECHANISMS};
+use kalda_operations::users::{ITERATIONS, MECHANISMS};
 use serde_json::{Value, json};
 
 use super::state::{HIDDEN, PARTITIONS, REPLICAS, Settings, State, Subject, Wanted, is_temporary};

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use kalda_client::admin::{QuotaEntity, QuotaPart};
 use kalda_extensions::settings::TOPIC_RULE;
-use kalda_inspect::users::{ITERATIONS, MECHANISMS, Role, principal};
+use kalda_operations::users::{ITERATIONS, MECHANISMS, Role, principal};
 use kalda_security::quota::{QuotaKind, check_alteration};
 use kalda_security::{CLUSTER_NAME, Host, Operation, PatternKind, Permission, ResourceKind};
 
@@ -17,7 +17,7 @@ use super::state::{
     DEFAULT, PARTITIONS, Password, REPLICAS, RESOURCES, Rule, SECTIONS, Settings, Subject, Wanted,
 };
 use crate::failure::Outcome;
-use kalda_moves::units;
+use kalda_operations::units;
 
 /// A setting with its line.
 type Setting = (String, String, SourceLine);

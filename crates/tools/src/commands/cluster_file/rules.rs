@@ -6,7 +6,7 @@ use kalda_model::CollectTree as _;
 
 use super::plan::{Action, Change};
 use super::state::{REPLICAS, Settings, State, Subject};
-use kalda_moves::units;
+use kalda_operations::units;
 
 /// The rule in a broker setting, if it has one.
 pub(super) fn of_setting(name: &str, text: &str) -> Option<(Subject, Settings)> {

@@ -8,7 +8,7 @@ use kalda_extensions::settings::is_topic_state;
 use kalda_security::{Acl, Host, Operation, PatternKind, Permission, Principal, ResourceKind};
 
 use super::document::SourceLine;
-use crate::kafka::acls::text::operation;
+use crate::words::operation;
 
 /// The number of partitions, as a setting of a topic.
 pub(super) const PARTITIONS: &str = "partitions";

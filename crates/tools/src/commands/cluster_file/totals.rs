@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kalda_client::admin::{ConfigResource, ResourceType};
 use kalda_client::{Admin, ErrorCode, Result};
 use kalda_model::{CollectTree as _, Tree as _};
-use kalda_moves::kinds;
+use kalda_operations::kinds;
 
 use super::plan::{Action, Plan};
 use super::state::{PARTITIONS, State, Subject};

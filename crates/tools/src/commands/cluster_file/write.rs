@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::read::starred;
 use super::state::{DEFAULT, PARTITIONS, REPLICAS, Rule, Settings, State, Subject};
-use crate::kafka::acls::text::operation;
+use crate::words::operation;
 
 pub(super) fn document(state: &State, ignored: &BTreeSet<String>) -> Value {
     let mut file = json!({});

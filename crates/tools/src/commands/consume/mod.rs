@@ -23,10 +23,10 @@ use crate::commands::restore::INCOMPLETE;
 use crate::commands::with_schema;
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome};
-use crate::kafka::console_consumer::{SIGNAL_CODE, Signals};
 use crate::options::Parsed;
 use crate::output::{Output, complain, stdout};
 use crate::reading;
+use crate::signals::{SIGNAL_CODE, Signals};
 
 pub(crate) use key::{key_hex, key_of, keys_of, last_of};
 use serdes::Serdes;

@@ -10,7 +10,7 @@ use kalda_inspect::lag::Threshold;
 use kalda_model::TopicPartition;
 
 use super::{Finding, Target, unchecked};
-use crate::kafka::acls::text::quoted;
+use crate::words::quoted;
 
 /// The first record in each partition that is younger than a limit.
 type Recent = BTreeMap<TopicPartition, Result<ListedOffset>>;

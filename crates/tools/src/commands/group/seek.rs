@@ -5,18 +5,18 @@ use std::io::Write as _;
 
 use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Admin, ErrorCode, TopicPartition};
-use kalda_inspect::reset::{self, Move, Target};
 use kalda_model::{CollectTree as _, Tree as _, WallMs};
+use kalda_operations::reset::{self, Move, Target};
 
 use super::{Kind, find, require_idle, unknown_group};
 use crate::commands::Request;
 use crate::failure::{Blame, Failure, Outcome};
 use crate::kafka::consumer_groups::reset::{self as of_kafka, Plan};
-use crate::kafka::consumer_groups::topics::TopicArg;
 use crate::moment::moment_ms;
 use crate::options::Format;
 use crate::output::{complain, stdout};
 use crate::table::render;
+use crate::topic_arg::TopicArg;
 
 pub(super) const TARGETS: &str = "start, end, an offset, a shift such as +1 or -10, an age such as 1h-ago, or a time such as 2026-03-01T12:00:00Z.";
 

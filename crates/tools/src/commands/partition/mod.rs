@@ -12,9 +12,9 @@ use super::args::{dry_run, flag, json, operand, yes};
 use super::request::unknown;
 use super::{Command, Request};
 use crate::failure::{Blame, Failure, Outcome};
-use crate::kafka::consumer_groups::topics::TopicArg;
 use crate::kafka::leader_election::is_noop;
 use crate::output::complain;
+use crate::topic_arg::TopicArg;
 
 pub(super) const SOME: &str = "TOPIC may name some of its partitions, as in orders:0,1.";
 

@@ -50,7 +50,8 @@ pub(super) fn cancel_command() -> Command {
 
 fn run(request: &Request) -> Outcome {
     let rate = request.parsed.value("throttle")?.map(|text| {
-        let rate = kalda_moves::units::plain("bytes", text).parse().ok().filter(|it: &i64| *it > 0);
+        let rate =
+            kalda_operations::units::plain("bytes", text).parse().ok().filter(|it: &i64| *it > 0);
         rate.ok_or_else(|| Failure::usage("--throttle takes the bytes of a second, such as 50MB."))
     });
     let rate = rate.transpose()?;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use encoding_rs::Encoding;
 use kalda_client::Record;
 use kalda_inspect::schemas::Side;
-use kalda_moves::placement::KeyPlacement;
+use kalda_operations::placement::KeyPlacement;
 
 use super::cells::Notation;
 use super::csv::Csv;

@@ -7,17 +7,17 @@ mod job;
 mod json;
 mod key;
 
-use kalda_moves::placement::KeySample;
+use kalda_operations::placement::KeySample;
 
 use super::args::{flag, number, operand, operands, option};
 use super::{Command, Request};
 use crate::commands::with_schema::Encoder;
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome};
-use crate::kafka::console_consumer::{SIGNAL_CODE, Signals};
 use crate::outbox::Outbox;
 use crate::output::complain;
 use crate::partitioner::NamedPartitioner;
+use crate::signals::{SIGNAL_CODE, Signals};
 use job::Job;
 
 pub(super) fn command() -> Command {

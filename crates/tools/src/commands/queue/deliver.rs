@@ -8,7 +8,7 @@ use kalda_client::{Acknowledge, Client, Environment, Properties, ShareConsumer, 
 use kalda_inspect::schemas::Schemas;
 use kalda_inspect::webhook::{Refusal, Webhook};
 use kalda_model::Tree as _;
-use kalda_moves::units::duration_ms;
+use kalda_operations::units::duration_ms;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -20,8 +20,8 @@ use crate::commands::{Command, Request};
 use crate::connect::{client, gather};
 use crate::failure::{Failure, Outcome};
 use crate::input::unreadable;
-use crate::kafka::console_consumer::Signals;
 use crate::output::complain;
+use crate::signals::Signals;
 
 /// A share group has room for 200 members.
 const CONCURRENCY_MAX: usize = 100;

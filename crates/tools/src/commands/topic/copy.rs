@@ -13,8 +13,8 @@ use kalda_client::{Client, Properties};
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
 use kalda_inspect::reader::{Reader, Selection};
 use kalda_inspect::schema_ids::Origin;
-use kalda_moves::denials::{self, Denials, Names};
-use kalda_moves::placement::KeySample;
+use kalda_operations::denials::{self, Denials, Names};
+use kalda_operations::placement::KeySample;
 
 use crate::commands::args::{flag, operand, option};
 use crate::commands::restore::keep_retention;

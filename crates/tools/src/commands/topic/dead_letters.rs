@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use kalda_client::{Admin, Client, ConsumedRecord};
 use kalda_env::{OsRng, Rng as _};
-use kalda_inspect::dead_letter::Origin;
 use kalda_inspect::reader::Selection;
 use kalda_moves::erase::{self, Order, Wanted};
+use kalda_operations::dead_letter::Origin;
 
 use super::erase_read::read;
 use super::erasure::Erasure;

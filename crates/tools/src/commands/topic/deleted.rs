@@ -1,8 +1,8 @@
 //! `kalda topic undelete`, `topic purge` and `topic list --deleted`.
 
 use kalda_client::{Admin, ErrorCode};
-use kalda_moves::deleted::{self, Deleted};
-use kalda_moves::denials::{self, Denials, Names};
+use kalda_operations::deleted::{self, Deleted};
+use kalda_operations::denials::{self, Denials, Names};
 use serde_json::json;
 
 use crate::commands::args::{dry_run, flag, json, operand, option, yes};

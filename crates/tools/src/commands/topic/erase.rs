@@ -6,9 +6,9 @@ use std::time::Duration;
 use kalda_client::{Admin, Client};
 use kalda_env::{Clock, OsRng, SystemClock};
 use kalda_inspect::keys::Key;
-use kalda_moves::deleted::{self, Deleted};
 use kalda_moves::erase::{self, ErasureReport, SetAside, Wanted};
-use kalda_moves::kinds;
+use kalda_operations::deleted::{self, Deleted};
+use kalda_operations::kinds;
 use tokio::time::Instant;
 
 use super::dead_letters::Pursuit;

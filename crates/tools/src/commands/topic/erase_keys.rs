@@ -6,9 +6,9 @@ use std::time::Duration;
 use kalda_client::Client;
 use kalda_client::admin::{Operation, ResourceKind};
 use kalda_inspect::keys::{Key, Meaning};
+use kalda_inspect::polling::Polling;
 use kalda_inspect::reader::Selection;
 use kalda_inspect::schemas::Schemas;
-use kalda_inspect::wait::Wait;
 
 use super::erase_read::read;
 use crate::failure::{Failure, Outcome};
@@ -32,7 +32,7 @@ pub(super) async fn of(
     (topic, partition): (&str, Option<i32>),
     key: Key<'_>,
 ) -> Outcome<Spelled> {
-    let (mut meaning, mut doubts) = (meaning(client, schemas, topic, key).await?, Vec::new());
+    let (mut meaning, mut doubts) = (meaning(schemas, topic, key).await?, Vec::new());
     // Without records to say which of the usual spellings the topic has, the erasure takes all.
     let mut unseen = Vec::new();
     if let Some(name) = meaning.reused_name() {
@@ -62,13 +62,8 @@ pub(super) async fn of(
     Ok(Spelled { keys, doubts })
 }
 
-async fn meaning(
-    client: &Client,
-    schemas: &Schemas,
-    topic: &str,
-    key: Key<'_>,
-) -> Outcome<Meaning> {
-    let (admin, mut wait) = (client.admin(), Wait::start());
+async fn meaning(schemas: &Schemas, topic: &str, key: Key<'_>) -> Outcome<Meaning> {
+    let wait = Polling::start();
     loop {
         match Meaning::of(schemas, topic, key).await {
             Ok(meaning) => return Ok(meaning),
@@ -77,7 +72,7 @@ async fn meaning(
                     && !schemas.is_remote()
                     && wait.waited() < REGISTRY_WAIT =>
             {
-                wait.until_event(&admin).await
+                wait.pause().await
             }
             Err(error) => {
                 return Err(Failure::Message(format!(

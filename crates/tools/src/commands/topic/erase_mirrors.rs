@@ -1,7 +1,7 @@
 //! Waits until the mirrors of a topic have erased their copies.
 
 use kalda_client::Admin;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_moves::erase::{self, Follower, Mirrors, Order};
 
 use super::erase::Limit;
@@ -25,7 +25,7 @@ pub(super) async fn follow(
     erasure: &Erasure,
     limit: Limit<'_>,
 ) -> Outcome<Followed> {
-    let (mut waiting, mut wait) = (limit.wait_for(erasure.orders[0].id), Wait::start());
+    let (mut waiting, wait) = (limit.wait_for(erasure.orders[0].id), Polling::start());
     loop {
         let mirrors = erase::mirrors(admin, &erasure.topic).await?;
         let followed = Followed::of(mirrors.unwrap_or_default(), &erasure.orders);
@@ -35,7 +35,7 @@ pub(super) async fn follow(
         waiting.go_on(followed.pending.iter().map(|copier| {
             format!("{copier}: see `kalda mirror status` in its target. If that cluster is gone, run `kalda jobs --release {copier}`")
         }))?;
-        wait.until_event(admin).await;
+        wait.pause().await;
     }
 }
 

@@ -9,7 +9,7 @@ use kalda_extensions::conflicts::{Feature, Verdict, verdict};
 use kalda_inspect::reader::{End, Gap, Keys, ReadError, Selection, Start, Step};
 use kalda_model::CollectTree as _;
 use kalda_moves::erase::Wanted;
-use kalda_moves::kinds;
+use kalda_operations::kinds;
 use serde_json::json;
 
 use super::dead_letters::Pursuit;

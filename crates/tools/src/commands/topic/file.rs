@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
 
-use kalda_moves::placement::KeySample;
+use kalda_operations::placement::KeySample;
 
 use super::line::{Abort, Count, Entry, Shape};
 use crate::failure::{Failure, Outcome};

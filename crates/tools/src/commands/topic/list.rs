@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use kalda_inspect::usage::{Survey, Usage};
-use kalda_moves::kinds::is_internal;
-use kalda_moves::units::duration_ms;
+use kalda_operations::kinds::is_internal;
+use kalda_operations::units::duration_ms;
 
 use super::usage::{PATIENCE, moment};
 use crate::commands::args::{flag, json, option};

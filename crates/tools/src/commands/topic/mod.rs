@@ -32,8 +32,8 @@ use kalda_client::admin::{
 };
 use kalda_client::{Admin, Error, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_model::{CollectTree as _, Tree as _};
-use kalda_moves::empty::Emptying;
-use kalda_moves::kinds::{self, is_internal};
+use kalda_operations::empty::Emptying;
+use kalda_operations::kinds::{self, is_internal};
 use serde_json::json;
 
 use super::args::{dry_run, flag, json, number, operand, operands, yes};
@@ -154,7 +154,7 @@ fn create(request: &Request) -> Outcome {
                 checked => wanted.push(checked.map(|()| topic)?),
             }
         }
-        kalda_moves::totals::check(&admin, &Vec::from_iter(&wanted)).await?;
+        kalda_operations::totals::check(&admin, &Vec::from_iter(&wanted)).await?;
         for topic in wanted {
             if !request.is_dry_run() {
                 admin.create_topic(&topic, false).await?;

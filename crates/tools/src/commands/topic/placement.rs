@@ -1,8 +1,8 @@
 //! Finds out how the producers of a topic place keys, so that a copy follows the records of its key.
 
 use kalda_client::Client;
-use kalda_moves::placement::KeySample;
-use kalda_moves::shrink::Partitioner;
+use kalda_operations::Partitioner;
+use kalda_operations::placement::KeySample;
 
 use crate::failure::Outcome;
 

@@ -5,9 +5,9 @@ use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Client, ConsumedRecord, Properties, Record};
 use kalda_inspect::RecordFilter;
 use kalda_inspect::reader::{End, Selection, Start, Step};
-use kalda_inspect::resend::Edits;
 use kalda_inspect::schemas::{Schemas, Side, Style, Wanted};
-use kalda_moves::shrink::Partitioner;
+use kalda_operations::Partitioner;
+use kalda_operations::resend::Edits;
 use serde_json::json;
 
 use super::placement::usual_hash;

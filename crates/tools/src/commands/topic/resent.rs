@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kalda_client::{Client, ConsumedRecord, ErrorCode, Record};
 use kalda_inspect::reader::{ReadError, Selection, Start, Step};
-use kalda_inspect::resend::ORIGIN;
+use kalda_operations::resend::ORIGIN;
 
 use crate::failure::{Failure, Outcome};
 use crate::options::Parsed;

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_env::{Clock as _, SystemClock};
-use kalda_moves::duration_ms;
 use kalda_moves::shrink::{
-    GroupPlan, KeyOrder, Partitioner, Shrink, ShrinkOptions, ShrinkPlan, Shrunk, await_rebalances,
+    GroupPlan, KeyOrder, Shrink, ShrinkOptions, ShrinkPlan, Shrunk, await_rebalances,
 };
+use kalda_operations::Partitioner;
+use kalda_operations::units::duration_ms;
 use serde_json::{Value, json};
 
 use crate::commands::args::{flag, formats, operand, option};

@@ -6,7 +6,7 @@ use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, Resou
 use kalda_client::{Admin, Client, Error, OffsetSpec, Record};
 use kalda_inspect::schema_ids::Guard;
 use kalda_model::{CollectTree as _, TopicPartition};
-use kalda_moves::placement::{KeyPlacement, KeySample};
+use kalda_operations::placement::{KeyPlacement, KeySample};
 
 use crate::failure::{Failure, Outcome};
 use crate::options::Parsed;

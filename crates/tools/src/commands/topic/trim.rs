@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Admin, TopicPartition};
-use kalda_inspect::reset::{self, Move, Target};
-use kalda_moves::kinds::{self, Change};
+use kalda_operations::kinds::{self, Change};
+use kalda_operations::reset::{self, Move, Target};
 use serde_json::json;
 
 use crate::commands::args::{dry_run, json, operand, option, yes};

@@ -19,6 +19,7 @@ use crate::options::{
     Arg, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Grammar, Parsed, Show,
 };
 use crate::output::print_line;
+use crate::words;
 
 const GRAMMAR: Grammar = Grammar {
     about: "Names the rule that decides whether a principal may do something, and the command that changes the result.",
@@ -80,7 +81,7 @@ pub(crate) fn connection(parsed: &Parsed) -> Outcome<String> {
     let mut connection = String::new();
     for option in ["bootstrap-server", "bootstrap-controller", "command-config"] {
         if let Some(value) = parsed.value(option)? {
-            connection.push_str(&format!(" --{option} {}", text::quoted(value)));
+            connection.push_str(&format!(" --{option} {}", words::quoted(value)));
         }
     }
     Ok(connection)
@@ -125,7 +126,7 @@ impl Question {
             ));
         };
         if !resource.operations().contains(&operation) {
-            let names = resource.operations().iter().map(|one| text::operation(*one));
+            let names = resource.operations().iter().map(|one| words::operation(*one));
             let names: Vec<String> = names.collect();
             return Err(Failure::usage(format!(
                 "ResourceType {resource} only supports operations {}",
@@ -159,7 +160,7 @@ impl Question {
 
     fn explanation(&self, authorizer: Authorizer, command: impl Fn(&Change) -> String) -> String {
         let Self { principal, resource, name, .. } = self;
-        let operation = text::operation(self.operation);
+        let operation = words::operation(self.operation);
         let what = format!("{principal}: {operation} on {resource} {name}");
         let is_allowed =
             matches!(self.rule(&authorizer), Rule::Acl(acl) if acl.permission == Permission::Allow);

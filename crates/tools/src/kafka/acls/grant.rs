@@ -1,7 +1,7 @@
 //! `acls grant`: adds all ACLs that a user needs for a role on the topics with a prefix, including
 //! those for groups and transactional ids.
 
-use kalda_inspect::users::Role;
+use kalda_operations::users::Role;
 use kalda_security::Acl;
 
 use super::{add, connect, text};

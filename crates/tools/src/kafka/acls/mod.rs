@@ -237,7 +237,8 @@ async fn add(admin: &Admin, acls: &[Acl]) -> Outcome {
         if let Some(warning) = text::misleading_name(new[0]) {
             complain!("{warning}");
         }
-        if let Some(why) = new.iter().find_map(|it| kalda_inspect::users::why_nobody(&it.principal))
+        if let Some(why) =
+            new.iter().find_map(|it| kalda_operations::users::why_nobody(&it.principal))
         {
             complain!("WARNING: {why}");
         }

@@ -1,8 +1,9 @@
 //! How ACLs are printed: as Kafka's tool does, and as commands.
 
-use kalda_security::{Acl, Operation, PatternKind, Permission};
+use kalda_security::{Acl, PatternKind, Permission};
 
 use super::request::RESOURCES;
+use crate::words::{operation, quoted};
 
 /// The resource of an entry.
 pub(super) fn pattern(acl: &Acl) -> String {
@@ -78,24 +79,6 @@ pub(super) fn options(acl: &Acl) -> String {
         text.push_str(" --resource-pattern-type prefixed");
     }
     text
-}
-
-/// `DescribeConfigs` for `DESCRIBE_CONFIGS`, as Kafka's documentation writes it.
-pub(crate) fn operation(operation: Operation) -> String {
-    let words = operation.name().split('_').map(|word| {
-        let (first, rest) = word.split_at(1);
-        format!("{first}{}", rest.to_ascii_lowercase())
-    });
-    words.collect()
-}
-
-/// A word for a shell.
-pub(crate) fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-.:/=,@+".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use kalda_client::{Client, ConsumedRecord, Consumer, Error, GroupConsumer, Seek};
 use kalda_model::TopicPartition;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::timeout;
 
 use crate::call::Call;
@@ -23,6 +22,7 @@ use crate::connect::{block_on, client};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::options::CommandLine;
 use crate::output::{Output, complain, stdout};
+use crate::signals::{SIGNAL_CODE, Signals};
 use crate::topic_filter::TopicFilter;
 
 use formatter::Formatter;
@@ -30,8 +30,6 @@ use options::{ConsumerCall, GRAMMAR, Topics};
 
 /// The timeout of a poll without `--timeout-ms`. Polling continues afterwards.
 const POLL_WAIT: Duration = Duration::from_secs(3600);
-/// The exit code after a signal is this plus the signal's number.
-pub(crate) const SIGNAL_CODE: u8 = 128;
 
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
@@ -64,28 +62,6 @@ enum End {
     TimedOut,
     /// A signal, by number.
     Signal(u8),
-}
-
-/// SIGINT and SIGTERM.
-pub(crate) struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
-}
-
-impl Signals {
-    pub(crate) fn new() -> std::io::Result<Self> {
-        Ok(Self {
-            interrupt: signal(SignalKind::interrupt())?,
-            terminate: signal(SignalKind::terminate())?,
-        })
-    }
-
-    pub(crate) async fn next(&mut self) -> u8 {
-        tokio::select! {
-            _ = self.interrupt.recv() => 2,
-            _ = self.terminate.recv() => 15,
-        }
-    }
 }
 
 impl Run {

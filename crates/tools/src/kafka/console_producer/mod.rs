@@ -16,8 +16,8 @@ use tokio::sync::mpsc;
 use crate::call::Call;
 use crate::connect::{block_on, client};
 use crate::failure::{Blame, Failure, Outcome};
-use crate::kafka::console_consumer::{SIGNAL_CODE, Signals};
 use crate::options::CommandLine;
+use crate::signals::{SIGNAL_CODE, Signals};
 
 use options::GRAMMAR;
 use reader::LineReader;

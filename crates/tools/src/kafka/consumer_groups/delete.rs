@@ -7,11 +7,11 @@ use kalda_client::{Admin, Error};
 use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
 
-use super::topics::TopicArg;
 use super::{GroupTool, print_error};
 use crate::columns::{row, width};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::output::{Output, print_line};
+use crate::topic_arg::TopicArg;
 
 /// The result for each deleted item.
 type Results<K> = Vec<(K, Option<Error>)>;

@@ -10,7 +10,6 @@ pub(crate) mod list;
 mod options;
 pub(crate) mod reset;
 mod summary;
-pub(crate) mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -25,10 +24,10 @@ use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{CommandLine, Format, Grammar, Parsed};
 use crate::output::{Output, complain, print_line, stdout};
 
+use crate::topic_arg::TopicArg;
 use describe::{LogEnds, Section, Width};
 use list::Listing;
 use options::GRAMMAR;
-use topics::TopicArg;
 
 /// A tool for one type of groups. Tools for types with committed offsets share code.
 #[derive(Clone, Copy, Debug)]

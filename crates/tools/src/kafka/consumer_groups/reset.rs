@@ -12,7 +12,6 @@ use kalda_env::{Clock, SystemClock};
 use kalda_model::{CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 
-use super::topics::TopicArg;
 use super::{GroupTool, print_error};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::moment;
@@ -20,6 +19,7 @@ use crate::options::{Format, Grammar, Parsed};
 use crate::output::Output;
 use crate::table::{Table, cells};
 use crate::text_file;
+use crate::topic_arg::TopicArg;
 use options::scenarios;
 
 /// New offsets of a group.

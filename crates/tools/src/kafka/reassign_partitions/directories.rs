@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kalda_client::Admin;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 
@@ -119,7 +119,7 @@ pub(super) async fn start_moves(
     mut pending: BTreeMap<Replica, String>,
 ) -> Outcome {
     let timeout = parsed.number::<u64>("timeout")?.unwrap_or(TIMEOUT_MS);
-    let mut wait = Wait::start();
+    let wait = Polling::start();
     while !pending.is_empty() {
         for replica in accepted(admin, &pending).await? {
             let dir = pending.remove(&replica).unwrap_or_default();
@@ -138,7 +138,7 @@ pub(super) async fn start_moves(
                 joined(pending.keys(), ",")
             )));
         }
-        wait.until_event(admin).await;
+        wait.pause().await;
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use kalda_client::admin::{FactorChange, Reassignment, TopicRef};
 use kalda_client::{Admin, Error};
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_model::{CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 use serde_json::json;
@@ -251,7 +251,7 @@ pub(crate) async fn settled(
     let moving = admin.reassignments().await?;
     let mut current = existing_replicas(admin, plan).await?;
     // The controller may have completed a move that the queried broker does not know yet.
-    let mut wait = Wait::start();
+    let wait = Polling::start();
     while wait.waited() < VERIFY_WAIT {
         let is_as_planned = |Assignment { partition, replicas, .. }: &Assignment| {
             moving.contains_key(partition) || current.get(partition) == Some(replicas)
@@ -259,7 +259,7 @@ pub(crate) async fn settled(
         if plan.assignments.iter().all(is_as_planned) {
             break;
         }
-        wait.until_event(admin).await;
+        wait.pause().await;
         current = existing_replicas(admin, plan).await?;
     }
     Ok((moving, current))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::Admin;
 use kalda_client::admin::Reassignment;
-use kalda_inspect::wait::Wait;
+use kalda_inspect::polling::Polling;
 use kalda_model::{BrokerId, TopicPartition};
 
 use super::directories;
@@ -17,7 +17,7 @@ type Sizes = BTreeMap<(i32, TopicPartition), u64>;
 
 /// Waits until none of the planned replicas moves.
 pub(crate) async fn until_moved(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
-    let (progress, mut wait) = (progress::bar("bytes"), Wait::start());
+    let (progress, wait) = (progress::bar("bytes"), Polling::start());
     loop {
         let mut moving = admin.reassignments().await?;
         moving.retain(|partition, _| plan.replicas().any(|(planned, _)| planned == *partition));
@@ -28,7 +28,7 @@ pub(crate) async fn until_moved(admin: &Admin, plan: &ReassignmentFile) -> Outco
         let (copied, total) = copied(&moving, &sizes(admin, &moving).await?);
         progress.set_length(total);
         progress.set_position(copied);
-        wait.until_event(admin).await;
+        wait.pause().await;
     }
 }
 

@@ -15,10 +15,10 @@ use kalda_client::{
     Acknowledge, Client, ConsumedRecord, ErrorCode, ListedOffset, OffsetSpec, Producer, Properties,
     Record, ShareConsumer, SharedRecord,
 };
-use kalda_inspect::dead_letter::{self, ABOUT, Origin};
 use kalda_inspect::queue::SKIPPED_MAX;
 use kalda_inspect::reader::{End, Gap, ReadError, Reader, Selection, Start, Step};
 use kalda_model::{TopicPartition, Tree as _};
+use kalda_operations::dead_letter::{self, ABOUT, Origin};
 use tokio::time::Instant;
 
 use crate::connect::client;

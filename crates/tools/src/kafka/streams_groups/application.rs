@@ -11,9 +11,9 @@ use crate::failure::{Failure, Outcome};
 use crate::kafka::consumer_groups::GroupTool;
 use crate::kafka::consumer_groups::reset::options::{SCENARIOS, check_scenario};
 use crate::kafka::consumer_groups::reset::{Plan, Scenario, chosen, commits, plan_topics};
-use crate::kafka::consumer_groups::topics::TopicArg;
 use crate::options::{Arg, CommandLine, Grammar, Opt, Parsed, Show, with};
 use crate::output::{Output, complain, stdout};
+use crate::topic_arg::TopicArg;
 
 const GRAMMAR: Grammar = Grammar {
     about: "This tool lets a Kafka Streams application process its input again: it resets the offsets of the input topics and deletes the internal topics. Stop the application first, and delete its local state before you start it again.",

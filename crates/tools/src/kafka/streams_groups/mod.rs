@@ -18,12 +18,12 @@ use crate::call::Call;
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::kafka::consumer_groups::list::of_one_type;
-use crate::kafka::consumer_groups::topics::TopicArg;
 use crate::kafka::consumer_groups::{GroupTool, delete, log_ends, print_error, reset};
 use crate::kafka::features;
 use crate::options::{CommandLine, Format, Parsed};
 use crate::output::{Output, stdout};
 use crate::table::Table;
+use crate::topic_arg::TopicArg;
 use options::{GRAMMAR, STATES};
 
 const TOOL: GroupTool = GroupTool { kind: "streams", grammar: &GRAMMAR };

@@ -14,8 +14,8 @@ use super::{POLL_WAIT, event, record_data};
 use crate::call::Call;
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome};
-use crate::kafka::console_consumer::Signals;
 use crate::options::{Arg, CommandLine, Grammar, Parsed, Show};
+use crate::signals::Signals;
 
 const GRAMMAR: Grammar = Grammar {
     about: "This tool consumes messages from a specific topic and emits consumer events (e.g. group rebalances, received messages, and offsets committed) as JSON objects to STDOUT.",

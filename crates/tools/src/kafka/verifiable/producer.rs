@@ -12,9 +12,9 @@ use super::event;
 use crate::call::Call;
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome};
-use crate::kafka::console_consumer::Signals;
 use crate::kafka::perf::Throttle;
 use crate::options::{Arg, CommandLine, Grammar, Parsed, Show};
+use crate::signals::Signals;
 
 const GRAMMAR: Grammar = Grammar {
     about: "This tool produces increasing integers to the specified topic and prints JSON metadata to stdout on each \"send\" request, making externally visible which messages have been acked and which have not.",

@@ -12,8 +12,8 @@ use super::{POLL_WAIT, event, record_data};
 use crate::call::Call;
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome};
-use crate::kafka::console_consumer::Signals;
 use crate::options::{Arg, CommandLine, Grammar, Parsed, Show};
+use crate::signals::Signals;
 
 const GRAMMAR: Grammar = Grammar {
     about: "This tool creates a share group and consumes messages from a specific topic and emits share consumer events (e.g. share consumer startup, received messages, and offsets acknowledged) as JSON objects to STDOUT.",

@@ -1,7 +1,7 @@
 //! The state file of kafka-gitops: `docs/specification.md` and the package `domain.state.service` of
 //! <https://github.com/devshawn/kafka-gitops>.
 
-use kalda_inspect::users::principal;
+use kalda_operations::users::principal;
 use kalda_security::CLUSTER_NAME;
 use kalda_security::Operation::{
     Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,

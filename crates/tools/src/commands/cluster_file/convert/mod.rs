@@ -4,7 +4,7 @@ mod gitops;
 mod julie;
 pub(super) mod strimzi;
 
-use kalda_inspect::users::principal;
+use kalda_operations::users::principal;
 use kalda_security::{Operation, Permission, ResourceKind};
 
 use super::document::Node;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use kalda_client::admin::QuotaPart;
-use kalda_inspect::users::ITERATIONS;
+use kalda_operations::users::ITERATIONS;
 use kalda_security::{CLUSTER_NAME, PatternKind, Permission, Principal, ResourceKind};
 
 use super::super::document::{Node, unknown};
