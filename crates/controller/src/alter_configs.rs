@@ -356,10 +356,10 @@ impl Controller<'_> {
             records.extend(self.remember_closed_erasures(resource, orders.as_deref()));
             let before = self.image.configs.value(resource, ERASE_ORDERS);
             let both = [before, orders.as_deref()].map(Option::unwrap_or_default);
-            let remembered = self.ledger_changes(&resource.name, both);
-            if !remembered.is_empty() {
-                records.extend(self.purge_earlier(&resource.name));
-            }
+            let topic = self.image.topics.by_name(&resource.name);
+            let remembered = topic
+                .map(|topic| self.ledger_changes((&topic.name, topic.id), both))
+                .unwrap_or_default();
             records.extend(self.records_of(&Notes::Erasures.resource(), remembered));
         }
         records.extend(changes.into_iter().map(|(name, value)| {

@@ -85,7 +85,14 @@ impl Controller<'_> {
                         let is_chosen =
                             topic.replication_factor > 0 || !topic.assignments.is_empty();
                         let note = self.note_chosen_replicas(&topic.name, plan.id);
+                        let is_by_default = !is_chosen
+                            && !self.is_internal(&topic.name)
+                            && !self.static_config.contains_key(DEFAULT_REPLICATION_FACTOR);
+                        let by_default = self
+                            .note_default_replicas(plan.id, plan.shape()[1], planned.len() - 1)
+                            .filter(|_| is_by_default);
                         plan.push_records(&topic.name, &mut records);
+                        records.extend(by_default);
                         records.extend(note.filter(|_| is_chosen && !topic.kalda_may_grow));
                     }
                 }

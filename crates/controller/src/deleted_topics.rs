@@ -1,12 +1,17 @@
 //! Remembers the topics that clients delete, brings them back, and forgets them.
 //! See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
 
+use std::collections::BTreeMap;
+
+use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::settings::{Class, STORED_NAME};
 use kalda_extensions::state::deleted::text;
+use kalda_extensions::state::erasure::{Bound, ErasureTarget, Order};
 use kalda_metadata::Notes;
 use kalda_metadata::deleted::{self, Head, Partition, Purged};
 use kalda_metadata::shrink::{PAUSED, STAGING_PREFIX};
 use kalda_metadata::{ConfigMap, Level, PartitionRegistration, TopicImage, VIEW_SOURCE};
+use kalda_model::Tree as _;
 use kalda_model::{BrokerId, CollectTree as _, LeaderEpoch, PartitionEpoch, TopicId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::CreatableTopic;
@@ -121,9 +126,48 @@ impl Controller<'_> {
         Decision { records: self.note_records(changes.collect_tree()), response: () }
     }
 
-    /// Brokers cannot search a closed log, so an erasure purges the deleted topics with this name.
-    pub(crate) fn purge_earlier(&self, name: &str) -> Vec<MetadataRecord> {
-        self.note_records(self.image.kept_named(name).flat_map(|id| self.purge(id)).collect_tree())
+    /// Brokers cannot search a closed log. So a topic that comes back gets an order for each key that was erased under
+    /// its name since its deletion.
+    fn missed_erasures(
+        &self,
+        step: &DeletedTopicStep,
+        head: &Head,
+        kept: &[Partition],
+    ) -> Result<Option<String>, Refusal> {
+        let is_later =
+            |order: &Order| head.erasure_sequence.is_some() || order.time_ms >= head.deleted_ms;
+        let missed = self.image.erasures_after(head.erasure_sequence.unwrap_or(0));
+        let missed = missed.filter(|entry| {
+            entry.topic == head.name && entry.topic_id != step.topic_id.to_string()
+        });
+        let missed = Vec::from_iter(
+            missed
+                .filter_map(|entry| entry.order())
+                .filter(|order| order.target != ErasureTarget::Offset && is_later(order)),
+        );
+        let logs =
+            (0..).zip(kept).zip(&step.partitions).filter(|(_, found)| !found.brokers.is_empty());
+        let bounds = BTreeMap::of(logs.map(|((index, old), found)| {
+            (index, Bound { end: found.end, epoch: old.leader_epoch })
+        }));
+        if missed.is_empty() || bounds.is_empty() || head.source.is_some() {
+            return Ok(None);
+        }
+        if bounds.values().any(|bound| bound.end <= 0) {
+            return Err(refusal(
+                "keys were erased under its name since; use the command of this release",
+            ));
+        }
+        let renewed = |order| {
+            Order { id: self.rng.below(u64::MAX), bounds: bounds.clone(), ..order }.to_string()
+        };
+        let text = Vec::from_iter(missed.into_iter().map(renewed)).join(",");
+        if i16::try_from(text.len()).is_err() {
+            return Err(refusal(
+                "too many keys were erased under its name since; restore a backup instead",
+            ));
+        }
+        Ok(Some(text))
     }
 
     /// Removes the notes of one topic.
@@ -156,6 +200,7 @@ impl Controller<'_> {
         let head = Head {
             name: topic.name.to_string(),
             deleted_ms: now_ms.0,
+            erasure_sequence: Some(self.image.last_erasure_sequence()),
             until_ms: now_ms.0.saturating_add(retention_ms),
             source: settings
                 .get(VIEW_SOURCE)
@@ -221,6 +266,11 @@ impl Controller<'_> {
                 "the source of this view has other partitions now; create the view again",
             ));
         }
+        if step.keeps_records {
+            settings.insert("retention.ms".to_owned(), "-1".to_owned());
+        }
+        let orders = self.missed_erasures(step, &head, &kept)?;
+        settings.extend(orders.clone().map(|orders| (ERASE_ORDERS.to_owned(), orders)));
         self.admit_settings(name, &settings)?;
         // The one exception: under its own name, a topic comes back even if a rule for topics has changed since.
         if name != head.name {
@@ -256,6 +306,8 @@ impl Controller<'_> {
         let notes = deleted::notes(id, &head, &kept, &ConfigMap::new());
         changes.extend(notes.into_iter().map(|(name, value)| (name, Some(value))));
         let mut records = self.note_records(changes);
+        let remembered = self.ledger_changes((name, id), ["", &orders.unwrap_or_default()]);
+        records.extend(self.records_of(&Notes::Erasures.resource(), remembered));
         plan.push_records(name, &mut records);
         Ok(records)
     }

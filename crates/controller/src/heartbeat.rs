@@ -71,6 +71,7 @@ impl Controller<'_> {
         self.on_disks_reported(request, &mut draft, sessions, now_ms);
         draft.step(|controller| (controller.prefer_longest_logs(request, sessions), ()));
         draft.step(|controller| (Vec::from_iter(controller.store_stamps(request)), ()));
+        draft.step(|controller| (controller.grow_default_topics(), ()));
         for wanted in &request.kalda_wanted_replicas {
             draft.step(|controller| (controller.grow_internal_topic(wanted), ()));
         }

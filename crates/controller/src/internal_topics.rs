@@ -1,4 +1,5 @@
-//! Gives internal topics the replicas that they lack because they were created in a smaller cluster.
+//! Gives topics the replicas that they lack because they were created in a smaller cluster: internal ones, and the first
+//! of those whose number of replicas nobody has chosen.
 //!
 //! A controller need not have the settings of the brokers, so a broker names the wanted number in its heartbeats. The
 //! topic grows by one replica at a time, with ordinary reassignments. If an operator has chosen its number of replicas
@@ -24,7 +25,62 @@ const OF_BROKERS: [&str; 4] =
 /// A setting of broker -1, followed by the name of a topic. The value is the id of that topic.
 const CHOSEN: &str = "replicas.chosen.";
 
+/// A setting of broker -1, followed by the id of a topic that has got fewer replicas than a full cluster gives.
+const BY_DEFAULT: &str = "replicas.default.";
+/// So many of them are remembered. That covers the first start of a cluster, and costs a single node little.
+const BY_DEFAULT_MAX: usize = 100;
+/// The replicas that a topic gets by default in a cluster that is large enough.
+const REPLICAS_BY_DEFAULT: usize = 3;
+
 impl Controller<'_> {
+    /// The note that lets a new topic with so many `replicas` by default grow with the cluster.
+    pub(crate) fn note_default_replicas(
+        &self,
+        id: TopicId,
+        replicas: usize,
+        new_notes: usize,
+    ) -> Option<MetadataRecord> {
+        let is_due = replicas < REPLICAS_BY_DEFAULT
+            && self.topics_by_default().count() + new_notes < BY_DEFAULT_MAX;
+        is_due.then(|| {
+            setting(&Notes::General.resource(), format!("{BY_DEFAULT}{id}"), String::new())
+        })
+    }
+
+    /// The records that add one replica to each such topic, or that forget it.
+    pub(crate) fn grow_default_topics(&self) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
+        for id in self.topics_by_default() {
+            let Some(topic) = self.image.topics.by_id(id) else {
+                records.extend(self.forget_default_replicas(id));
+                continue;
+            };
+            match settled_factor(topic) {
+                Some(REPLICAS_BY_DEFAULT..) => records.extend(self.forget_default_replicas(id)),
+                Some(factor) if factor < self.image.default_replicas() => {
+                    records.extend(
+                        self.add_replicas(topic, factor, &self.balanced_brokers())
+                            .unwrap_or_default(),
+                    );
+                }
+                _ => {}
+            }
+        }
+        records
+    }
+
+    fn topics_by_default(&self) -> impl Iterator<Item = TopicId> {
+        let names =
+            self.image.notes(Notes::General).range(BY_DEFAULT.to_owned()..).map(|(name, _)| name);
+        names.map_while(|name| name.strip_prefix(BY_DEFAULT)?.parse().ok())
+    }
+
+    fn forget_default_replicas(&self, id: TopicId) -> Option<MetadataRecord> {
+        let name = format!("{BY_DEFAULT}{id}");
+        self.image.notes(Notes::General).get(&name)?;
+        self.records_of(&Notes::General.resource(), [(name, None)].into()).pop()
+    }
+
     /// Whether the brokers keep their own state in this topic.
     pub(crate) fn is_internal(&self, name: &str) -> bool {
         let key = broker_key("schema.registry.topic").expect("the key is in the table");
@@ -32,10 +88,12 @@ impl Controller<'_> {
         OF_BROKERS.contains(&name) || Some(name) == schemas
     }
 
-    /// The note that an operator has chosen the number of replicas, if the topic is internal.
+    /// The record that keeps a topic from growing, because an operator has chosen its number of replicas.
     pub(crate) fn note_chosen_replicas(&self, name: &str, id: TopicId) -> Option<MetadataRecord> {
-        self.is_internal(name)
-            .then(|| setting(&Notes::General.resource(), format!("{CHOSEN}{name}"), id.to_string()))
+        if !self.is_internal(name) {
+            return self.forget_default_replicas(id);
+        }
+        Some(setting(&Notes::General.resource(), format!("{CHOSEN}{name}"), id.to_string()))
     }
 
     /// The records that add one replica to the partitions with the fewest. There are none until the last step is
@@ -46,14 +104,10 @@ impl Controller<'_> {
             .image
             .configs
             .value(&Notes::General.resource(), &format!("{CHOSEN}{}", topic.name));
-        let is_whole = |partition: &PartitionRegistration| {
-            !partition.is_reassigning() && partition.isr.len() == partition.replicas.len()
-        };
-        let factors = topic.partitions.values().map(|partition| partition.replicas.len());
-        let (factor, brokers) = (factors.min().unwrap_or(0), self.balanced_brokers());
+        let Some(factor) = settled_factor(topic) else { return Vec::new() };
+        let brokers = self.balanced_brokers();
         if chosen == Some(&topic.id.to_string())
             || factor >= usize::try_from(wanted.replication_factor).unwrap_or(0)
-            || !topic.partitions.values().all(|partition| is_whole(partition))
         {
             return Vec::new();
         }
@@ -108,4 +162,13 @@ pub(crate) fn setting(resource: &ConfigResource, name: String, value: String) ->
         name,
         value: Some(value),
     })
+}
+
+/// The fewest replicas of a partition. `None` until the last step is complete and all replicas are in sync.
+fn settled_factor(topic: &TopicImage) -> Option<usize> {
+    let is_whole = |partition: &PartitionRegistration| {
+        !partition.is_reassigning() && partition.isr.len() == partition.replicas.len()
+    };
+    let factors = topic.partitions.values().map(|partition| partition.replicas.len());
+    factors.min().filter(|_| topic.partitions.values().all(|partition| is_whole(partition)))
 }

@@ -5,6 +5,7 @@ use kalda_extensions::state::ledger::{self, BYTES_MAX, FORGOTTEN, WITHDRAWAL};
 use kalda_metadata::ConfigResource;
 use kalda_metadata::Notes;
 use kalda_model::CollectTree as _;
+use kalda_model::TopicId;
 use kalda_protocol::messages::incremental_alter_configs::AlterConfigsResource;
 
 use crate::Controller;
@@ -12,11 +13,13 @@ use crate::alter_configs::{Changes, sent_note};
 
 impl Controller<'_> {
     /// The changes of the ledger for a topic whose setting goes from the orders `before` to `after`.
-    pub(crate) fn ledger_changes(&self, topic: &str, [before, after]: [&str; 2]) -> Changes {
+    pub(crate) fn ledger_changes(
+        &self,
+        (topic, topic_id): (&str, TopicId),
+        [before, after]: [&str; 2],
+    ) -> Changes {
         let (before, mut changes) = (Order::list(before), Changes::new());
-        let Some(topic_id) = self.image.topics.by_name(topic).map(|topic| topic.id) else {
-            return changes;
-        };
+
         // The offset never goes back, so the sequence of a withdrawn order is not used again.
         let first = self.image.end_offset.0.max(self.image.last_erasure_sequence() + 1);
         let mut new = Order::list(after);

@@ -41,6 +41,12 @@ impl Controller<'_> {
         new: &ConfigMap,
     ) -> Result<(), Refusal> {
         if self.image.is_protected(topic) {
+            let is_tiered = |settings: &ConfigMap| {
+                settings.get("remote.storage.enable").is_some_and(|value| is_true(value))
+            };
+            if old.is_some_and(is_tiered) && !is_tiered(new) {
+                return Err(refusal(topic, "its tiered records cannot be deleted"));
+            }
             let sources = self.sources();
             return Retention::of(&sources, old).check(topic, &Retention::of(&sources, Some(new)));
         }

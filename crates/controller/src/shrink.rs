@@ -5,6 +5,7 @@
 //! repeated. See `docs/decisions/0045-a-shrink-renames-a-copy.md`.
 
 use kalda_extensions::conflicts::Feature;
+use kalda_extensions::state::lineage::{self, Lineage, Offsets};
 use kalda_metadata::shrink::{
     self, LEASE, Lease, OFFSETS, PAUSED, STAGING_PREFIX, Shrunk, lease_of,
 };
@@ -226,6 +227,8 @@ impl Controller<'_> {
         }
         let mut settings = self.settings_of(&topic.name);
         settings.remove(PAUSED);
+        let earlier = Lineage::of(&settings).after(topic.id, Offsets::Other);
+        settings.insert(lineage::SETTING.to_owned(), earlier.to_string());
         settings.insert(OFFSETS.to_owned(), shrunk.to_string());
         records.extend(settings.into_iter().map(|(key, it)| setting(&topic.name, &key, Some(it))));
         Ok(records)

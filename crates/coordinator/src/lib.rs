@@ -43,7 +43,7 @@ pub use decision::{
 pub use group_request::GroupRequest;
 pub use handle::{DeleteGroup, DescribeConsumerGroup, DescribeGroup};
 pub use list::{ListGroups, ListedGroups};
-pub use offsets::FetchOffsets;
+pub use offsets::{DescribeSeek, FetchOffsets};
 pub use partitioner::partition_for;
 pub use records::ReplayError;
 pub use request::{

@@ -31,6 +31,8 @@ pub struct Caller {
     pub client_id: String,
     /// The client's address in Kafka's format: `/127.0.0.1`.
     pub client_host: String,
+    /// When the client opened its connection.
+    pub connected_ms: kalda_model::MonotonicMs,
     /// The version of the request and its response.
     pub api_version: i16,
     /// The topics that the client may describe; `None` if these are all. Only heartbeats of consumer

@@ -17,7 +17,7 @@ use crate::contract::{Coordinator, Subject, coordinator_error};
 use crate::decision::{Context, CoordinatorRecord, Decision, Turn};
 use crate::dormant::Roster;
 use crate::migration::fence;
-use crate::offsets::{OffsetStore, Outcome, RemovedClients};
+use crate::offsets::{OffsetStore, Outcome, Seeks};
 use crate::records::{self, ReplayError, Replayed};
 use crate::request::Reply;
 use crate::settings::GroupSettings;
@@ -42,7 +42,7 @@ pub struct GroupShard {
     /// Streams groups.
     pub(crate) streams: BTreeMap<String, StreamsGroup>,
     /// Not logged.
-    pub(crate) removed_clients: RemovedClients,
+    pub(crate) seeks: Seeks,
     /// The timer of each group that has a deadline. It may fire early, but never late.
     timers: Timers,
     /// When to check for expired offsets next; `None` until the log is loaded.
@@ -63,7 +63,7 @@ impl GroupShard {
             consumers: BTreeMap::new(),
             shares: BTreeMap::new(),
             streams: BTreeMap::new(),
-            removed_clients: RemovedClients::default(),
+            seeks: Seeks::default(),
             timers: Timers::default(),
             next_sweep_ms: None,
             last_replayed: None,

@@ -13,7 +13,7 @@ const SWEEP_PAUSE_MS: i64 = 1_000;
 impl GroupShard {
     /// Returns the time until the next sweep, in milliseconds.
     pub(crate) fn sweep(&mut self, cx: &Context<'_>, out: &mut Decision) -> i64 {
-        self.removed_clients.forget_old(cx.now_ms);
+        self.seeks.forget_old(cx.now_ms);
         self.wake_expired(cx);
         for (id, group) in &self.groups {
             let subscribed = |topic: &str| group.is_subscribed_to(topic);

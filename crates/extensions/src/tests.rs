@@ -50,6 +50,8 @@ fn a_changed_call_is_unknown_or_printed_as_itself() {
         for call in known {
             let printed = match &call {
                 Call::Backup(query) => query.text(),
+                Call::Seek(group) => calls::questions::seek(group).text,
+                Call::HiddenTopics(group) => calls::questions::hidden_topics(group).text,
                 Call::Find(hash, topic) => calls::questions::without_key(*hash, topic).text,
                 Call::Erase(topic, query) => query.text(topic),
                 Call::Store(query) => query.text(),

@@ -12,7 +12,7 @@ use crate::files::Row;
 use crate::grace::Grace;
 use crate::manifests::Manifest;
 use crate::metadata::Update;
-use crate::state::{self, SOURCE, SOURCE_ID};
+use crate::state::{self, SOURCE_ID};
 use crate::upkeep::{Left, STEP_BYTES};
 use crate::warehouse::Table;
 use crate::{Error, Result, Warehouse};
@@ -62,7 +62,7 @@ impl Erasure {
                     left.iter().any(|it| it.key.ends_with(".parquet") || it.key.ends_with(".avro"));
             }
         }
-        let is_done = match table.filter(|it| it.property(SOURCE) == Some(&self.source)) {
+        let is_done = match table.filter(|it| it.is_of([&self.source, &self.source_id])) {
             Some(mut table) => match self.step_in(&mut table).await {
                 Err(Error::Paused(why)) => {
                     return Err(table.explain(Error::Paused(format!("{name}: {why}"))).await);

@@ -117,7 +117,11 @@ impl Warehouse {
     ///
     /// # Errors
     /// One of the `locations` has no such table.
-    pub async fn find_all(&self, source: &str, locations: &[String]) -> Result<bool> {
+    pub async fn find_all(
+        &self,
+        [source, source_id]: [&str; 2],
+        locations: &[String],
+    ) -> Result<bool> {
         let listed = self.list(Some(source)).await?;
         for location in locations {
             let mut parts = location.rsplit('/');
@@ -126,7 +130,7 @@ impl Warehouse {
             let name =
                 name.and_then(|it| Name::parse(&it)).filter(|it| self.location(it) == *location);
             let Some(name) = name else { return Err(missing(location, source)) };
-            let table = self.open(&name).await?.filter(|it| it.property(SOURCE) == Some(source));
+            let table = self.open(&name).await?.filter(|it| it.is_of([source, source_id]));
             let topic = table.and_then(|it| it.property(TOPIC).map(str::to_owned));
             let topic = topic.ok_or_else(|| missing(location, source))?;
             if !listed.iter().any(|it| it.name == name) {
@@ -346,5 +350,13 @@ impl Table<'_> {
             }
             _ => error,
         }
+    }
+}
+
+impl Table<'_> {
+    /// Whether it has records of the topic with this name or this id. A topic can come back under another name.
+    pub(crate) fn is_of(&self, [source, source_id]: [&str; 2]) -> bool {
+        self.property(SOURCE) == Some(source)
+            || self.property(crate::state::SOURCE_ID) == Some(source_id)
     }
 }

@@ -20,8 +20,6 @@ use crate::polling::Polling;
 use crate::reader::{self, End, Gap, ReadError, Reader, Selection, Start};
 use crate::schemas::{Encoded, Schemas};
 
-/// So many ranges fit into a call.
-const RANGES_MAX: usize = 1_000;
 /// Reading so many other records costs about as much as opening another reader.
 pub const SKIPPED_MAX: i64 = 2_000;
 /// So many partitions are asked at a time.
@@ -121,6 +119,8 @@ pub fn content(record: &ConsumedRecord, schemas: &Schemas) -> [Option<String>; 2
 /// # Errors
 /// There is no such share group, or its coordinator does not respond.
 pub async fn failed(admin: &Admin, group: &str, patience: Duration) -> Result<Failed> {
+    // Only this request tells a missing group from one without offsets.
+    let coordinator = admin.describe_share_group(group).await?.coordinator.id;
     let starts = admin.list_share_group_starts(group).await?;
     let (mut failed, mut by_cause) =
         (Failed::default(), BTreeMap::<String, Vec<TopicPartition>>::new());
@@ -148,27 +148,15 @@ pub async fn failed(admin: &Admin, group: &str, patience: Duration) -> Result<Fa
             .is_empty()
             .then(|| "the group reads no topic that this user may describe".to_owned()),
     );
-    Ok(failed)
-}
-
-/// Applies `step` to the failed records among the `marks`. Returns how many of those records are no longer failed.
-///
-/// # Errors
-/// The leader refuses, or does not respond. Some records may have changed.
-pub async fn change(
-    admin: &Admin,
-    (group, at): (&str, &TopicPartition),
-    marks: &Marks,
-    step: fn(Vec<(i64, i64)>) -> Step,
-    patience: Duration,
-) -> Result<i64> {
-    let mut count = 0;
-    for some in Vec::from_iter(marks.all()).chunks(RANGES_MAX) {
-        let step = step(some.iter().map(|mark| (mark.first, mark.last)).collect());
-        let left = ask(admin, group, at, step, patience).await?;
-        count += some.iter().map(Mark::count).sum::<i64>() - left.records(Fate::Failed);
+    if let (Some(count @ 1..), false) = (
+        crate::calls::ask(admin, coordinator, &questions::hidden_topics(group)).await?,
+        starts.is_empty(),
+    ) {
+        failed
+            .gaps
+            .push(format!("the group reads {count} more topic(s) that this user may not describe"));
     }
-    Ok(count)
+    Ok(failed)
 }
 
 /// Sends one step to the leader of a partition.

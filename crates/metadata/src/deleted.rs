@@ -252,7 +252,13 @@ mod tests {
 
     fn head(id: u128, head: Option<(&str, i64, i64)>) -> MetadataRecord {
         let value = head.map(|(name, deleted_ms, until_ms)| {
-            text(&Head { name: name.to_owned(), deleted_ms, until_ms, source: None })
+            text(&Head {
+                name: name.to_owned(),
+                deleted_ms,
+                until_ms,
+                source: None,
+                erasure_sequence: None,
+            })
         });
         MetadataRecord::Config(ConfigRecord {
             resource_type: ResourceType::Broker as i8,

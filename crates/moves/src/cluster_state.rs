@@ -49,7 +49,7 @@ const OF_TOPICS: &[&str] = &[
 pub(crate) struct ClusterState {
     /// The dynamic defaults of all brokers.
     defaults: Settings,
-    group_settings: BTreeMap<String, Settings>,
+    pub(crate) group_settings: BTreeMap<String, Settings>,
     client_metrics: BTreeMap<String, Settings>,
     quotas: Vec<(BTreeMap<String, Option<String>>, Quotas)>,
     pub(crate) credentials: Vec<Credential>,
@@ -167,6 +167,13 @@ impl ClusterState {
         Self { acls: acls.iter().map(SavedAcl::of).collect(), ..Self::default() }
     }
 
+    /// Leaves out all settings but those of some groups.
+    pub(crate) fn keep_settings_of(&mut self, is_restored: impl Fn(&str) -> bool) {
+        self.group_settings.retain(|group, _| is_restored(group));
+        self.defaults.clear();
+        self.client_metrics.clear();
+    }
+
     /// The settings that a restore of these topics sets beside theirs. Names the others in `notes`.
     pub(crate) async fn plan_settings(
         &self,
@@ -188,7 +195,7 @@ impl ClusterState {
             of_kind(ResourceType::ClientMetrics, &self.client_metrics),
         ]
         .concat();
-        for (resource, settings) in &mut all {
+        for (resource, settings) in all.iter_mut().filter(|(_, settings)| !settings.is_empty()) {
             let mut existing = own_settings(admin, resource, &|_| {}).await?;
             if *resource == defaults() && !settings.is_empty() {
                 existing = static_settings(admin).await?.into_iter().chain(existing).collect_tree();

@@ -1,15 +1,20 @@
-//! What a dead letter of a share group says about its record.
+//! What a dead letter of a share group says about its record, and how that record is found again.
 
-use kalda_client::{Admin, ConsumedRecord};
+use std::collections::{BTreeMap, BTreeSet};
+
+use kalda_client::{Admin, Client, ConsumedRecord, Offset, TopicPartition};
+use kalda_extensions::state::lineage::Offsets;
+use kalda_extensions::state::shrink;
+use kalda_inspect::changes::history;
 use kalda_model::TopicId;
 use serde::Serialize;
+
+use crate::{Error, Named, Result, deleted, resend};
 
 /// The beginning of the headers that tell where a dead letter comes from.
 pub const ABOUT: &str = "__dlq.errors.";
 /// The last header that the broker writes. The record's own headers follow it.
 const LAST: &str = "__dlq.errors.message";
-/// How far the clock of a producer may be ahead of that of the broker which writes a letter without a topic id.
-const SKEW_MS_MAX: i64 = 60_000;
 
 /// The record for which a dead letter stands.
 #[derive(Debug, Serialize)]
@@ -20,6 +25,9 @@ pub struct Origin {
     /// The id of its topic. The letters of Apache Kafka and of Kalda 0.2 have none.
     #[serde(skip)]
     pub topic_id: Option<TopicId>,
+    /// The share group that has given up on it.
+    #[serde(skip)]
+    pub group: String,
     /// Its partition.
     pub partition: i32,
     /// Its offset.
@@ -46,31 +54,125 @@ impl Origin {
         let refused = format!("{topic}-{partition}-{offset}");
         let has_copy = letter.key.as_deref() != Some(refused.as_bytes())
             && (letter.key.is_some() || letter.value.is_some());
-        Some(Self { topic, topic_id, partition, offset, has_copy })
-    }
-
-    /// Whether the record that was `found` at this place is the one that has failed, and not one of another topic that
-    /// has taken the name. `present_id` is from [`present_id`].
-    #[must_use]
-    pub fn is_original(
-        &self,
-        letter: &ConsumedRecord,
-        found: &ConsumedRecord,
-        present_id: Option<TopicId>,
-    ) -> bool {
-        match self.topic_id {
-            Some(id) => present_id == Some(id),
-            // A letter cannot be older than its record.
-            None => found.timestamp.saturating_sub(letter.timestamp) <= SKEW_MS_MAX,
-        }
+        Some(Self {
+            topic,
+            topic_id,
+            group: about("group").unwrap_or_default(),
+            partition,
+            offset,
+            has_copy,
+        })
     }
 }
 
-/// The id of the topic that has this name. Ask after reading its records, so that a new topic cannot come between.
-///
-/// # Errors
-/// No broker responds in time, or the user may not describe the topic.
-pub async fn present_id(admin: &Admin, topic: &str) -> kalda_client::Result<Option<TopicId>> {
-    let described = admin.describe_topics(&[topic.to_owned()]).await?.remove(topic);
-    Ok(described.transpose()?.map(|topic| topic.id))
+/// Finds the records for which dead letters stand.
+#[derive(Debug, Default)]
+pub struct Originals {
+    /// The names that the user vouches for, although the letters have no id or another one.
+    pub trusted: BTreeSet<String>,
+    /// The present topic for each that a letter names.
+    topics: BTreeMap<Named, Result<(Named, Offsets)>>,
+}
+
+/// The record of a dead letter.
+#[derive(Debug)]
+pub enum Original {
+    /// It has the place that it has now, and none of the letter's headers.
+    Found(ConsumedRecord),
+    /// The letter has no copy, and its topic has deleted the record.
+    Lost,
+    /// Why it is not certain which record is meant, or where it belongs.
+    Unknown(String),
+}
+
+impl Originals {
+    /// The record for each of the letters.
+    ///
+    /// # Errors
+    /// The cluster does not respond.
+    pub async fn of(
+        &mut self,
+        client: &Client,
+        letters: &[(&ConsumedRecord, Origin)],
+    ) -> Result<Vec<Original>> {
+        let (admin, mut wanted) = (client.admin(), BTreeMap::<Named, BTreeSet<(i32, i64)>>::new());
+        for (_, origin) in letters {
+            let named = origin.named();
+            if !self.topics.contains_key(&named) {
+                let found = self.find_topic(&admin, named.clone()).await;
+                if let Some(error) = found.as_ref().err().filter(|error| error.is_retriable()) {
+                    return Err(error.clone());
+                }
+                self.topics.insert(named.clone(), found);
+            }
+            if let (false, Ok((topic, Offsets::Same))) = (origin.has_copy, &self.topics[&named]) {
+                wanted.entry(topic.clone()).or_default().insert((origin.partition, origin.offset));
+            }
+        }
+        let mut records = BTreeMap::new();
+        for (topic, places) in &wanted {
+            let found = resend::read(client, topic, places).await?.into_iter();
+            records
+                .extend(found.map(|record| ((record.partition.clone(), record.offset.0), record)));
+        }
+        let original = |(letter, origin): &(&ConsumedRecord, Origin)| {
+            let (topic, offsets) = match &self.topics[&origin.named()] {
+                Ok(found) => found,
+                Err(error) => return Original::Unknown(error.to_string()),
+            };
+            // After a shrink, a copy has no partition of its own any more.
+            let at = TopicPartition::new(
+                topic.name.as_str(),
+                if *offsets == Offsets::Same { origin.partition } else { -1 },
+            );
+            if origin.has_copy {
+                let mut record = ConsumedRecord {
+                    partition: at,
+                    offset: Offset(origin.offset),
+                    ..(*letter).clone()
+                };
+                record.headers.retain(|(name, _)| !name.starts_with(ABOUT.as_bytes()));
+                Original::Found(record)
+            } else if *offsets == Offsets::Other {
+                Original::Unknown(format!(
+                    "{} was shrunk since, so its records have other offsets.",
+                    topic.name
+                ))
+            } else {
+                records.get(&(at, origin.offset)).cloned().map_or(Original::Lost, Original::Found)
+            }
+        };
+        Ok(letters.iter().map(original).collect())
+    }
+
+    async fn find_topic(&self, admin: &Admin, mut topic: Named) -> Result<(Named, Offsets)> {
+        if self.trusted.contains(&topic.name) {
+            topic.id = None;
+        } else if topic.id.is_none() && had_several_owners(admin, &topic.name).await? {
+            let name = topic.name;
+            return Err(Error::Refused(format!(
+                "The letters have no topic id, and the name {name} has belonged to several topics."
+            )));
+        }
+        let offsets = topic.follow(admin).await?;
+        Ok((topic, offsets))
+    }
+}
+
+impl Origin {
+    fn named(&self) -> Named {
+        Named::with(&self.topic, self.topic_id.unwrap_or(TopicId::ZERO))
+    }
+}
+
+/// Whether the cluster knows that another topic has had this name.
+async fn had_several_owners(admin: &Admin, name: &str) -> Result<bool> {
+    let settings =
+        admin.topic_overrides(&[name.to_owned()]).await?.remove(name).unwrap_or_default();
+    // The history needs more rights than the other two.
+    let entries =
+        history(admin).await.ok().flatten().map(|history| history.entries).unwrap_or_default();
+    Ok(settings.iter().any(|(setting, _)| setting == shrink::OFFSETS)
+        || entries.iter().any(|entry| entry.change.ends_topic(name))
+        || !deleted::named(admin, &[name]).await?.is_empty())
 }

@@ -34,6 +34,10 @@ pub struct Deleted {
     pub head: Head,
     /// By index.
     pub partitions: Vec<Remains>,
+    /// Its `retention.ms`, if it has records and was deleted longer ago than that.
+    pub exceeded_retention_ms: Option<i64>,
+    /// Whether it comes back with `retention.ms=-1`.
+    pub(crate) keeps_records: bool,
     brokers: BTreeSet<i32>,
 }
 
@@ -208,7 +212,9 @@ impl Deleted {
 
     fn step(&self, name: &str) -> DeletedTopicStep {
         let partitions = self.partitions.iter().map(|remains| match remains.log() {
-            Some((brokers, log)) if log.end > 0 => KeptPartition { brokers: brokers.to_vec() },
+            Some((brokers, log)) if log.end > 0 => {
+                KeptPartition { brokers: brokers.to_vec(), end: log.end }
+            }
             _ => KeptPartition::default(),
         });
         DeletedTopicStep {
@@ -216,6 +222,7 @@ impl Deleted {
             name: Some(name.to_owned()),
             partitions: partitions.collect(),
             validate_only: false,
+            keeps_records: self.keeps_records,
         }
     }
 
@@ -271,10 +278,19 @@ async fn select(admin: &Admin, selection: &Selection) -> Result<Vec<Deleted>> {
             .iter()
             .flat_map(|partition| partition.replicas.iter().copied())
             .collect_tree();
+        let partitions = Vec::from_iter(remains);
+        let has_records =
+            partitions.iter().filter_map(Remains::log).any(|(_, log)| log.start < log.end);
+        let exceeded_retention_ms = reports
+            .values()
+            .find_map(|report| report.exceeded_retention_ms.get(id).copied())
+            .filter(|_| has_records);
         Some(Deleted {
             id: id.parse().ok()?,
             head: head.clone(),
-            partitions: remains.collect(),
+            partitions,
+            exceeded_retention_ms,
+            keeps_records: false,
             brokers,
         })
     });
@@ -365,6 +381,7 @@ async fn report(
         }
         all.topics.extend(page.topics);
         all.logs.extend(page.logs);
+        all.exceeded_retention_ms.extend(page.exceeded_retention_ms);
         let Some(next) = page.next else { return Ok(Some(all)) };
         selection = Selection::Page(next);
     }

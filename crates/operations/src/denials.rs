@@ -24,7 +24,7 @@ pub struct Names<'a> {
 }
 
 /// The ACLs that the copies lack.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Denials(Vec<Acl>);
 
 /// The ACLs of a cluster. `None` if it has no authorizer, or hides them from this user.
@@ -65,9 +65,11 @@ pub async fn of_source(admin: &Admin, original: &str, copy: Option<&str>) -> Res
     }
 }
 
-/// The principals whom the ACLs let read the copy, and not the original.
-#[must_use]
-pub fn new_readers<'a>(acls: &'a [Acl], names: Names<'a>) -> BTreeSet<String> {
+/// Refuses a name under which the ACLs would give the records further readers.
+///
+/// # Errors
+/// The text names these readers.
+pub fn check_readers<'a>(acls: &'a [Acl], names: Names<'a>) -> Result<()> {
     let readers = |topic| {
         let reads = |acl: &&Acl| {
             acl.permission == Permission::Allow
@@ -77,7 +79,15 @@ pub fn new_readers<'a>(acls: &'a [Acl], names: Names<'a>) -> BTreeSet<String> {
     };
     let (old, mut new) = (readers(names.original), readers(names.copy));
     new.retain(|principal| !old.contains(principal) && !old.contains("User:*"));
-    new
+    if new.is_empty() {
+        return Ok(());
+    }
+    refuse(format!(
+        "{} may read {}, and not {}. Choose another name.",
+        Vec::from_iter(new).join(", "),
+        names.copy,
+        names.original
+    ))
 }
 
 impl Denials {
@@ -99,11 +109,11 @@ impl Denials {
         Ok(Self(names.iter().flat_map(|names| lacking(source, &here, *names, is_open)).collect()))
     }
 
-    /// Creates them. This comes before the first record.
+    /// Creates them, and returns a note if there are any. This comes before the first record.
     ///
     /// # Errors
     /// The user may not create ACLs, or the cluster fails.
-    pub async fn create(&self, target: &Admin, notes: &(dyn Fn(String) + Sync)) -> Result<()> {
+    pub async fn create(&self, target: &Admin) -> Result<Option<String>> {
         let copies = BTreeSet::of(self.0.iter().map(|acl| &*acl.name));
         let copies = Vec::from_iter(copies).join(", ");
         for some in self.0.chunks(ACLS_MAX) {
@@ -116,10 +126,9 @@ impl Denials {
                 created => created.map_err(Error::about("ACLs"))?,
             }
         }
-        if !self.0.is_empty() {
-            notes(format!("Added {} ACL(s) that protect the original to: {copies}.", self.0.len()));
-        }
-        Ok(())
+        Ok((!self.0.is_empty()).then(|| {
+            format!("Added {} ACL(s) that protect the original to: {copies}.", self.0.len())
+        }))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use kalda_client::ErrorCode;
+use kalda_inspect::reader::ReadError;
 
 /// The result of an operation.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -13,9 +14,27 @@ pub enum Error {
     /// The cluster refuses, or does not respond.
     #[error(transparent)]
     Cluster(#[from] kalda_client::Error),
+    /// The operation is wrong in any cluster.
+    #[error("{0}")]
+    Invalid(String),
+    /// What it names does not exist.
+    #[error("{0}")]
+    Missing(String),
+    /// What the plan depends on has changed.
+    #[error("Nothing was changed, because the cluster has changed since the plan was made.")]
+    Stale,
     /// The state of the cluster does not allow it. The text says what to change.
     #[error("{0}")]
     Refused(String),
+}
+
+impl From<ReadError> for Error {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Client(error) => error.into(),
+            other => Self::Missing(other.to_string()),
+        }
+    }
 }
 
 impl Error {

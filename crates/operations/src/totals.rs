@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::NewTopic;
 use kalda_client::{Admin, ErrorCode};
-use kalda_protocol::messages::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
+use kalda_protocol::messages::create_topics::CreateTopicsRequest;
 
 use crate::Result;
 use crate::error::refuse;
@@ -27,18 +25,7 @@ pub async fn check(admin: &Admin, topics: &[&NewTopic]) -> Result<()> {
             ));
         }
     }
-    let config = |(name, value): (&String, &String)| CreatableTopicConfig {
-        name: name.clone(),
-        value: Some(value.clone()),
-    };
-    let topics = topics.iter().map(|topic| CreatableTopic {
-        name: topic.name.clone(),
-        num_partitions: topic.partitions.unwrap_or(-1),
-        replication_factor: topic.replication_factor.unwrap_or(-1),
-        assignments: Vec::new(),
-        configs: topic.configs.iter().map(config).collect(),
-        ..CreatableTopic::default()
-    });
+    let topics = topics.iter().copied().map(crate::topics::creatable);
     let request =
         CreateTopicsRequest { topics: topics.collect(), validate_only: true, ..Default::default() };
     let results = admin.random_connection().await?.call(&request).await?.topics.into_iter();

@@ -235,32 +235,16 @@ pub async fn list(admin: &Admin, acls: &[Acl]) -> Result<Vec<User>, Error> {
     Ok(all.into_iter().map(|(name, user)| User { name, ..user }).collect())
 }
 
-/// Creates a user.
-///
-/// # Errors
-/// It has a password already, or the cluster refuses.
-pub async fn add(admin: &Admin, name: &str, password: &str, acls: &[Acl]) -> Result<(), Error> {
-    if password.is_empty() {
-        return Err(invalid(NEEDS));
-    }
-    check_new(admin, name).await?;
-    // First, so that a cluster without an authorizer gets no user who may do more than its role.
-    if !acls.is_empty() {
-        admin.create_acls(acls).await?;
-    }
-    set_password(admin, bare(name), password).await
-}
-
 const NEEDS: &str = "a user needs a password, and a name that is not * and has no colon";
 
 /// Checks the name of a new user.
 ///
 /// # Errors
 /// No user can have it, or one has it.
-pub async fn check_new(admin: &Admin, name: &str) -> Result<(), Error> {
+pub(crate) async fn check_new(admin: &Admin, name: &str, password: &str) -> Result<(), Error> {
     let name = bare(name);
     // In an ACL, a star means all users, and a colon ends the type.
-    if name.is_empty() || name == "*" || name.contains(':') {
+    if password.is_empty() || name.is_empty() || name == "*" || name.contains(':') {
         return Err(invalid(NEEDS));
     }
     match credentials(admin, name).await?.is_empty() {
@@ -269,32 +253,28 @@ pub async fn check_new(admin: &Admin, name: &str) -> Result<(), Error> {
     }
 }
 
-/// Checks that [`remove`] would find something of the user.
-///
-/// # Errors
-/// It would not, or the user is `own`.
-pub async fn check_removal(admin: &Admin, name: &str, own: Option<&str>) -> Result<(), Error> {
+/// Checks that [`remove`] would find something of the user, and that this is not the `own` one. Returns its ACLs.
+pub(crate) async fn check_removal(
+    admin: &Admin,
+    name: &str,
+    own: Option<&str>,
+) -> Result<Vec<Acl>, Error> {
     let name = bare(name);
-    check_other(name, own)?;
-    let has_rights = list(admin, &acls(admin).await?.unwrap_or_default())
-        .await?
-        .iter()
-        .any(|it| it.name == name);
+    if own == Some(name) {
+        return Err(invalid(format!(
+            "{name} cannot remove itself: log in as another administrator"
+        )));
+    }
+    let mut acls = acls(admin).await?.unwrap_or_default();
+    acls.retain(|acl| acl.principal == Principal::user(name));
     let user = (QuotaPart::User, QuotaMatch::Name(name.to_owned()));
-    if has_rights || !admin.describe_client_quotas(&[user]).await?.is_empty() {
-        Ok(())
-    } else {
-        Err(absent(name))
+    if acls.is_empty()
+        && credentials(admin, name).await?.is_empty()
+        && admin.describe_client_quotas(&[user]).await?.is_empty()
+    {
+        return Err(absent(name));
     }
-}
-
-fn check_other(name: &str, own: Option<&str>) -> Result<(), Error> {
-    match own == Some(name) {
-        true => {
-            Err(invalid(format!("{name} cannot remove itself: log in as another administrator")))
-        }
-        false => Ok(()),
-    }
+    Ok(acls)
 }
 
 fn absent(name: &str) -> Error {
@@ -305,7 +285,8 @@ fn absent(name: &str) -> Error {
 ///
 /// # Errors
 /// The password is empty, or the cluster refuses.
-pub async fn set_password(admin: &Admin, name: &str, password: &str) -> Result<(), Error> {
+pub(crate) async fn set_password(admin: &Admin, name: &str, password: &str) -> Result<(), Error> {
+    let name = bare(name);
     if password.is_empty() {
         return Err(invalid("the password is empty"));
     }
@@ -322,29 +303,25 @@ pub async fn set_password(admin: &Admin, name: &str, password: &str) -> Result<(
 }
 
 /// Removes the password, the ACLs and the quotas of a user, and returns a report in sentences. Kalda's
-/// nodes then close the connections that used the password. `own` is the user of `admin`.
+/// nodes then close the connections that used the password.
 ///
 /// # Errors
 /// The user has none of these, or the cluster refuses. A second call removes the rest.
-pub async fn remove(admin: &Admin, name: &str, own: Option<&str>) -> Result<Vec<String>, Error> {
+pub(crate) async fn remove(admin: &Admin, name: &str) -> Result<Vec<String>, Error> {
     let name = bare(name);
-    check_other(name, own)?;
-    let passwords = credentials(admin, name).await?;
-    for (mechanism, _) in &passwords {
-        admin.alter_scram_credentials(name, &[ScramChange::Remove(*mechanism)]).await?;
-    }
+    let passwords = remove_passwords(admin, name).await?;
     let principal = Principal::user(name);
     let tokens = expire_tokens(admin, &principal).await;
     // A user that can still log in would gain rights without its denials.
-    let permission = (passwords.is_empty() || tokens > 0).then_some(Permission::Allow);
+    let permission = (passwords == 0 || tokens > 0).then_some(Permission::Allow);
     let filter = AclFilter { principal: Some(principal.to_string()), permission, ..AclFilter::ANY };
     let acls = unless_open(admin.delete_acls(&[filter]).await)?.unwrap_or_default().len();
     let quotas = remove_quotas(admin, name).await?;
-    if passwords.len() + acls + quotas == 0 {
+    if passwords + acls + quotas == 0 {
         return Err(absent(name));
     }
     let mut report = vec![format!("Removed user {name} (ACLs: {acls}, quotas: {quotas}).")];
-    if passwords.is_empty() {
+    if passwords == 0 {
         let text = "The cluster had no password for it: remove its account where it is defined.";
         report.push(format!("{text} ACLs that deny remain."));
     }
@@ -352,6 +329,15 @@ pub async fn remove(admin: &Admin, name: &str, own: Option<&str>) -> Result<Vec<
         report.push(format!("{tokens} of its delegation tokens remain until they expire."));
     }
     Ok(report)
+}
+
+/// Returns how many the user had.
+pub(crate) async fn remove_passwords(admin: &Admin, name: &str) -> Result<usize, Error> {
+    let passwords = credentials(admin, bare(name)).await?;
+    for (mechanism, _) in &passwords {
+        admin.alter_scram_credentials(bare(name), &[ScramChange::Remove(*mechanism)]).await?;
+    }
+    Ok(passwords.len())
 }
 
 /// Returns how many tokens remain. Brokers let only owners and renewers expire one.

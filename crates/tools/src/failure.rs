@@ -129,6 +129,15 @@ impl Failure {
 
 impl From<kalda_operations::Error> for Failure {
     fn from(error: kalda_operations::Error) -> Self {
-        kalda_moves::Error::from(error).into()
+        use kalda_operations::Error;
+        match error {
+            Error::Cluster(error) => Self::Client(error),
+            Error::Invalid(message) => Self::usage(message),
+            Error::Missing(message) => Self::Message(message),
+            Error::Refused(_) | Error::Stale => {
+                complain!("{error}");
+                Self::Reported(Blame::Refused)
+            }
+        }
     }
 }

@@ -89,7 +89,13 @@ impl From<ReadError> for Failure {
 
 impl From<kalda_operations::Error> for Failure {
     fn from(error: kalda_operations::Error) -> Self {
-        kalda_moves::Error::from(error).into()
+        use kalda_operations::Error;
+        match error {
+            Error::Cluster(error) => error.into(),
+            Error::Invalid(text) => Self::input(text),
+            Error::Missing(text) => Self::missing(&text),
+            Error::Refused(_) | Error::Stale => Self::conflict(error.to_string()),
+        }
     }
 }
 

@@ -6,7 +6,6 @@ use kalda_client::admin::{GroupListing, ResourceKind};
 use kalda_client::{ConsumedRecord, Error, TopicPartition};
 use kalda_inspect::groups::{Group, Kind, Topics, survey, survey_one};
 use kalda_inspect::queue::{self, Mark};
-use kalda_protocol::ErrorCode;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -108,17 +107,6 @@ fn shortened(text: String) -> String {
     match text.char_indices().nth(CONTENT_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
-    }
-}
-
-/// `POST /api/groups/{group}/delete`, for a group of any kind.
-pub(super) async fn delete(call: &Call<'_>, group: &str) -> Result<Value, Failure> {
-    call.check_changes()?;
-    match call.admin().delete_group(group).await {
-        Err(Error::Api { code: ErrorCode::NonEmptyGroup, .. }) => {
-            Err(Failure::conflict("the group has members; stop them first".to_owned()))
-        }
-        deleted => Ok(deleted.map(|()| json!({}))?),
     }
 }
 

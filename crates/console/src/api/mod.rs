@@ -10,14 +10,13 @@ mod failure;
 mod groups;
 mod jobs;
 mod kinds;
+mod operations;
 mod parameters;
 mod produce;
 mod resend;
-mod reset;
 mod schemas;
 mod session;
 mod settings;
-mod topic_changes;
 mod topics;
 mod transactions;
 mod usage;
@@ -139,20 +138,13 @@ async fn route(console: &Console, request: Request<Incoming>) -> Result<Response
         (Method::GET, ["topics", topic, "subjects"]) => encoding::subjects(&call, topic).await,
         (Method::POST, ["topics", topic, "records"]) => produce::send(&call, topic).await,
         (Method::POST, ["topics", topic, "resend"]) => resend::send(&call, topic).await,
-        (Method::POST, ["topics"]) => topic_changes::create(&call).await,
-        (Method::POST, ["topics", topic, "settings"]) => topic_changes::set(&call, topic).await,
-        (Method::POST, ["topics", topic, "partitions"]) => topic_changes::grow(&call, topic).await,
-        (Method::POST, ["topics", topic, "delete"]) => topic_changes::delete(&call, topic).await,
-        (Method::POST, ["topics", topic, "empty"]) => topic_changes::empty(&call, topic).await,
+        (Method::GET, ["deleted"]) => operations::deleted_topics(&call).await,
+        (Method::POST, ["plan"]) => operations::plan(&call).await,
+        (Method::POST, ["apply"]) => operations::apply(&call).await,
         (Method::GET, ["access"]) => access::list(&call).await,
-        (Method::POST, ["users", action]) => access::change_user(&call, action).await,
-        (Method::POST, ["acls", action]) => access::change_acl(&call, action).await,
         (Method::GET, ["groups"]) => groups::list(&call).await,
         (Method::GET, ["groups", group]) => groups::describe(&call, group).await,
         (Method::GET, ["groups", group, "failed"]) => groups::failed(&call, group).await,
-        (Method::POST, ["groups", group, "preview"]) => reset::preview(&call, group).await,
-        (Method::POST, ["groups", group, "offsets"]) => reset::commit(&call, group).await,
-        (Method::POST, ["groups", group, "delete"]) => groups::delete(&call, group).await,
         (Method::GET, ["schemas"]) => schemas::list(&call).await,
         (Method::GET, ["schemas", "subject"]) => schemas::describe(&call).await,
         (Method::GET, ["schemas", "version"]) => schemas::version(&call).await,
@@ -161,7 +153,6 @@ async fn route(console: &Console, request: Request<Incoming>) -> Result<Response
         (Method::POST, ["schemas", "compatibility"]) => schemas::set_compatibility(&call).await,
         (Method::POST, ["schemas", "delete"]) => schemas::delete(&call).await,
         (Method::GET, ["transactions"]) => transactions::list(&call).await,
-        (Method::POST, ["transactions", "abort"]) => transactions::abort(&call).await,
         _ => Err(Failure::missing("there is no such page")),
     };
     // The brokers no longer accept the password of this session.

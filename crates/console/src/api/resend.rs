@@ -1,28 +1,22 @@
 //! Sends records again. The node reads the originals, so a page needs neither their bytes nor all of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kalda_client::{ConsumedRecord, TopicPartition};
-use kalda_inspect::reader::{self, End, ReadError, Reader, Selection, Start};
+use kalda_client::ConsumedRecord;
 use kalda_inspect::schemas::{Encoded, Side};
-use kalda_model::Offset;
-use kalda_operations::dead_letter::{self, ABOUT, Origin};
-use kalda_operations::resend::Edits;
+use kalda_operations::Named;
+use kalda_operations::dead_letter::{ABOUT, Origin, Original, Originals};
+use kalda_operations::resend::{self, Edits};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::encoding::{Choice, encode};
 use super::{Call, Failure};
-use crate::records::PATIENCE;
 
 /// As many as a search shows.
 const RECORDS_MAX: usize = 1_000;
-/// The size of all originals, which are read before the first copy is sent.
-const BYTES_MAX: usize = 64 << 20;
 const READ_TIME_MAX: Duration = Duration::from_secs(30);
-/// Records that are at most so many offsets apart are read together.
-const NEAR: i64 = 1_000;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
@@ -91,34 +85,28 @@ async fn revive(
 ) -> Result<Vec<ConsumedRecord>, Failure> {
     let origin =
         |record: &ConsumedRecord| Origin::of(record).filter(|_| *record.partition.topic != *to);
-    let mut lacking: BTreeMap<String, BTreeSet<(i32, i64)>> = BTreeMap::new();
-    for origin in records.iter().filter_map(origin).filter(|origin| !origin.has_copy) {
-        lacking.entry(origin.topic).or_default().insert((origin.partition, origin.offset));
-    }
-    let mut originals = BTreeMap::new();
-    let mut present_ids = BTreeMap::new();
-    for (topic, wanted) in &lacking {
-        let found = read(call, topic, wanted).await?.into_iter();
-        originals.extend(found.map(|record| ((record.partition.clone(), record.offset), record)));
-        present_ids.insert(topic, dead_letter::present_id(&call.admin(), topic).await?);
-    }
+    let letters =
+        Vec::from_iter(records.iter().filter_map(|record| Some((record, origin(record)?))));
+    let mut originals =
+        Originals::default().of(&call.account.reading()?, &letters).await?.into_iter();
     for record in &mut records {
         let Some(origin) = origin(record) else { continue };
-        let partition = TopicPartition::new(origin.topic.as_str(), origin.partition);
-        let place = (partition, Offset(origin.offset));
-        if !origin.has_copy
-            && let Some(found) = originals.get(&place)
-        {
-            if !origin.is_original(record, found, present_ids[&origin.topic]) {
-                return Err(Failure::conflict(format!(
-                    "the record {} of {} may not be the one that has failed, because another topic seems to have taken that name; nothing was sent",
-                    place.1, place.0
+        match originals.next().expect("each letter has one") {
+            Original::Found(found) => *record = found,
+            // The user has chosen where the copy goes.
+            Original::Unknown(_) if origin.has_copy => {
+                record.headers.retain(|(name, _)| !name.starts_with(ABOUT.as_bytes()))
+            }
+            Original::Unknown(why) => {
+                return Err(Failure::conflict(format!("{why} Nothing was sent.")));
+            }
+            Original::Lost => {
+                let Origin { topic, partition, offset, .. } = origin;
+                return Err(Failure::missing(&format!(
+                    "{partition}:{offset} is not a committed record of {topic}; nothing was sent"
                 )));
             }
-            found.clone_into(record);
         }
-        record.headers.retain(|(name, _)| !name.starts_with(ABOUT.as_bytes()));
-        (record.partition, record.offset) = place;
     }
     Ok(records)
 }
@@ -159,48 +147,20 @@ async fn has_schema(call: &Call<'_>, records: &[ConsumedRecord], side: Side) -> 
     all.into_iter().any(|it| schemas.decode(it).is_some())
 }
 
-/// All of the records, or an error.
+/// All of the records, or an error. One of an aborted transaction does not become a committed one.
 async fn read(
     call: &Call<'_>,
     topic: &str,
     wanted: &BTreeSet<(i32, i64)>,
 ) -> Result<Vec<ConsumedRecord>, Failure> {
-    // It reads only committed records, so one of an aborted transaction does not become a committed one.
-    let (client, wanted) = (call.account.reading()?, Vec::from_iter(wanted.iter().copied()));
-    let (mut originals, mut bytes) = (Vec::new(), 0);
-    let failed = |error| match error {
-        ReadError::Client(error) => Failure::from(error),
-        other => Failure::missing(&format!("{other}; nothing was sent")),
-    };
-    for run in wanted.chunk_by(|a, b| a.0 == b.0 && b.1.saturating_sub(a.1) <= NEAR) {
-        let ((partition, first), (_, last)) = (run[0], run[run.len() - 1]);
-        let (start, end) = (Start::Offset(first), End::Offset(last.saturating_add(1)));
-        let selection = Selection {
-            partition: Some(partition),
-            start,
-            end,
-            patience: PATIENCE,
-            ..Selection::of(topic)
-        };
-        let mut reader = Reader::open(&client, selection).await.map_err(failed)?;
-        let mut rest = run.iter().map(|(_, offset)| *offset).peekable();
-        while let Some(records) = reader.next_of_all().await.map_err(failed)? {
-            for record in records.into_iter().filter(|it| rest.next_if_eq(&it.offset.0).is_some()) {
-                bytes += reader::size(&record);
-                originals.push(reader::detached(record));
-            }
-            if bytes > BYTES_MAX {
-                return Err(Failure::input(
-                    "the records are too large; use kalda topic resend".into(),
-                ));
-            }
-        }
-        if let Some(offset) = rest.next() {
-            let gone = format!(
-                "{partition}:{offset} is not a committed record of {topic}; nothing was sent"
-            );
-            return Err(Failure::missing(&gone));
-        }
+    let found = resend::read(&call.account.reading()?, &Named::now(topic), wanted).await?;
+    let places = BTreeSet::from_iter(
+        found.iter().map(|record| (record.partition.partition, record.offset.0)),
+    );
+    match wanted.difference(&places).next() {
+        Some((partition, offset)) => Err(Failure::missing(&format!(
+            "{partition}:{offset} is not a committed record of {topic}; nothing was sent"
+        ))),
+        None => Ok(found),
     }
-    Ok(originals)
 }

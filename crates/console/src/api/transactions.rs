@@ -1,11 +1,9 @@
 //! Transactions: those that coordinators know, and hanging ones, which no coordinator will end.
 
-use kalda_client::admin::{AbortTransaction, TransactionFilter};
+use kalda_client::admin::TransactionFilter;
 use kalda_client::{Admin, Error, ErrorCode};
 use kalda_env::{Clock, SystemClock};
-use kalda_inspect::transactions::{has_coordinators, older_than, search};
-use kalda_model::TopicPartition;
-use serde::Deserialize;
+use kalda_inspect::transactions::{has_coordinators, search};
 use serde_json::{Value, json};
 
 use super::cluster::PATIENCE;
@@ -75,36 +73,4 @@ async fn hanging(admin: &Admin) -> Result<Value, Failure> {
         })
     });
     Ok(json!({ "hanging": Vec::from_iter(rows), "gaps": found.gaps() }))
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Hanging {
-    topic: String,
-    partition: i32,
-    producer_id: i64,
-    producer_epoch: i16,
-    coordinator_epoch: i32,
-    start_offset: i64,
-}
-
-/// `POST /api/transactions/abort`
-pub(super) async fn abort(call: &Call<'_>) -> Result<Value, Failure> {
-    call.check_changes()?;
-    let hanging: Hanging = call.input()?;
-    let abort = AbortTransaction {
-        partition: TopicPartition::new(hanging.topic, hanging.partition),
-        producer_id: hanging.producer_id,
-        producer_epoch: hanging.producer_epoch,
-        coordinator_epoch: hanging.coordinator_epoch.max(0),
-    };
-    // A marker ends whichever transaction the producer has open, so it must still be the one that the page showed.
-    let states = call.admin().describe_producers(&abort.partition, None).await?;
-    let open = older_than(i64::MAX, &abort.partition, states).into_iter();
-    let mut starts = open.map(|open| (open.state.producer_id, open.state.current_txn_start_offset));
-    if !starts.any(|found| found == (hanging.producer_id, hanging.start_offset)) {
-        return Err(Failure::conflict("this transaction has ended already".to_owned()));
-    }
-    call.admin().abort_transaction(&abort).await?;
-    Ok(json!({}))
 }

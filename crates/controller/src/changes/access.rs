@@ -63,7 +63,10 @@ impl Controller<'_> {
             (!codes.is_empty()).then(|| format!("{verb} the password for {names}"))
         };
         let (text, undo) = match had {
-            0 => ("created the user".to_owned(), vec![command("user delete", &[name], [])]),
+            0 => (
+                "created the user".to_owned(),
+                vec![command("user delete", &[name], ["--password-only".to_owned()])],
+            ),
             _ if set.is_empty() && removed.len() == had => {
                 // The history has no secret, so the user gets a new password.
                 ("deleted the user".to_owned(), vec![command("user create", &[name], [])])

@@ -6,6 +6,7 @@ use kalda_extensions::settings::{Class, is_of_backup_or_mirror};
 use kalda_extensions::state::change::{Change, Command, Kind, command};
 use kalda_metadata::Notes;
 use kalda_metadata::{ConfigResource, ResourceType};
+use kalda_model::TopicId;
 use kalda_protocol::stored::metadata::{ClientQuotaRecord, MetadataRecord};
 
 use crate::Controller;
@@ -50,7 +51,14 @@ impl Controller<'_> {
                 _ => {}
             }
         }
-        changes.extend(edits.iter().map(|(resource, edits)| setting_change(resource, edits)));
+        changes.extend(edits.iter().map(|(resource, edits)| {
+            let topic = self
+                .image
+                .topics
+                .by_name(&resource.name)
+                .filter(|_| resource.kind == ResourceType::Topic);
+            setting_change(resource, topic.map(|topic| topic.id), edits)
+        }));
         changes
     }
 
@@ -102,7 +110,11 @@ impl Edit<'_> {
     }
 }
 
-fn setting_change(resource: &ConfigResource, edits: &[Edit<'_>]) -> Change {
+fn setting_change(
+    resource: &ConfigResource,
+    topic_id: Option<TopicId>,
+    edits: &[Edit<'_>],
+) -> Change {
     let name = &*resource.name;
     let (owner, verb, operands): (String, _, &[&str]) = match resource.kind {
         ResourceType::Topic => (format!("the topic {name}"), Some("topic alter"), &[name]),
@@ -111,7 +123,8 @@ fn setting_change(resource: &ConfigResource, edits: &[Edit<'_>]) -> Change {
         _ if name.is_empty() => ("all brokers".to_owned(), Some("broker alter --all"), &[]),
         _ => (format!("broker {name}"), Some("broker alter"), &[name]),
     };
-    let options: Option<Vec<String>> = edits.iter().map(Edit::undo).collect();
+    let options: Option<Vec<String>> =
+        edits.iter().map(Edit::undo).chain(topic_id.map(|id| Some(format!("--id={id}")))).collect();
     let undo: Option<Command> = verb.zip(options).map(|(verb, all)| command(verb, operands, all));
     let edits = Vec::from_iter(edits.iter().map(Edit::text)).join(", ");
     Change::new(Kind::Settings, &format!("changed {owner}: {edits}"), Vec::from_iter(undo))

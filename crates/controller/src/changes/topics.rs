@@ -53,7 +53,7 @@ impl Controller<'_> {
             match self.image.topics.by_name(name).map(|old| old.partitions.len()) {
                 None => {
                     let all = described(shape, &settings.remove(name).unwrap_or_default());
-                    let undo = vec![command("topic delete", &[name], [])];
+                    let undo = vec![command("topic delete", &[name], [format!("--id={id}")])];
                     let verb = if self.image.is_kept(id) { "undeleted" } else { "created" };
                     add(name, format!("{verb} the topic {name}: {all}"), undo);
                 }

@@ -78,10 +78,12 @@ impl ClassicGroup {
         response
     }
 
-    /// Removes all members, so that the group is empty at once. Returns the client id and the host of each.
-    pub(crate) fn remove_all(&mut self, turn: &mut Turn<'_>) -> Vec<[String; 2]> {
+    /// Removes all members, so that the group is empty at once. Returns the client id, the host and the rebalance timeout of each.
+    pub(crate) fn remove_all(&mut self, turn: &mut Turn<'_>) -> Vec<([String; 2], i32)> {
         let all = self.members.values();
-        let clients = all.map(|member| [member.client_id.clone(), member.client_host.clone()]);
+        let clients = all.map(|member| {
+            ([member.client_id.clone(), member.client_host.clone()], member.rebalance_timeout_ms)
+        });
         let clients = clients.collect();
         for member_id in Vec::from_iter(self.members.keys().cloned()) {
             self.remove_member(&member_id, turn);

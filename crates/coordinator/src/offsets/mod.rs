@@ -27,7 +27,8 @@ pub(crate) use deleted::is_hidden;
 pub(crate) use expiry::{Expiry, ExpiryRule, expired};
 pub(crate) use fetch::fetch;
 pub use requests::FetchOffsets;
-pub(crate) use seek::RemovedClients;
+pub use seek::DescribeSeek;
+pub(crate) use seek::Seeks;
 use table::{Place, Table, TopicOffsets};
 
 /// What an open transaction costs beside its offsets: its entry, and the first node of its table.

@@ -1,6 +1,8 @@
 //! Decides the requests about committed offsets: checks the sender's membership, and the offsets
 //! of the group.
 
+use std::collections::BTreeSet;
+
 use kalda_metadata::Image;
 use kalda_model::{ProducerEpoch, ProducerId, Uuid};
 use kalda_protocol::ErrorCode;
@@ -73,13 +75,29 @@ impl GroupRequest for OffsetCommitRequest {
             _ => OffsetRequest::WithoutEpochs,
         };
         let checked = shard.check_commit(&self.group_id, sender, CommitKind::Plain, not_found);
-        let committers = match sender.generation < 0
-            && shard.removed_clients.contains(&self.group_id, asked.caller)
-        {
-            true => Committers::Others(Err(ErrorCode::UnknownMemberId)),
-            false => shard.committers(&self.group_id, asked.cx.image, checked),
+        let mut stale = BTreeSet::new();
+        if shard.seeks.has(&self.group_id) {
+            let committers = shard.committers(&self.group_id, asked.cx.image, checked);
+            let all = self.topics.iter().flat_map(|topic| {
+                topic
+                    .partitions
+                    .iter()
+                    .map(|one| (&*topic.name, one.partition_index, one.committed_offset))
+            });
+            let valid = all
+                .filter(|(topic, index, _)| committers.check(sender, kind, topic, *index).is_ok())
+                .collect();
+            stale = shard.stale_commits(
+                &self.group_id,
+                (asked.caller, sender, CommitKind::Plain),
+                valid,
+            );
+        }
+        let committers = shard.committers(&self.group_id, asked.cx.image, checked);
+        let check = |topic: &str, index| match stale.contains(&(topic, index)) {
+            true => Err(ErrorCode::UnknownMemberId),
+            false => committers.check(sender, kind, topic, index),
         };
-        let check = |topic: &str, index| committers.check(sender, kind, topic, index);
         let mut turn = shard.turn(asked.cx);
         let response = super::commit(&self, &check, &mut turn);
         turn.respond(asked.to, response);
@@ -127,6 +145,21 @@ impl GroupRequest for TxnOffsetCommitRequest {
         } else {
             shard.check_commit(id, sender, CommitKind::Transactional, ErrorCode::GroupIdNotFound)
         };
+        let (kind, mut stale) = (OffsetRequest::Transactional, BTreeSet::new());
+        if shard.seeks.has(id) {
+            let committers = shard.committers(id, asked.cx.image, checked);
+            let all = self.topics.iter().flat_map(|topic| {
+                topic
+                    .partitions
+                    .iter()
+                    .map(|one| (&*topic.name, one.partition_index, one.committed_offset))
+            });
+            let valid = all
+                .filter(|(topic, index, _)| committers.check(sender, kind, topic, *index).is_ok())
+                .collect();
+            stale =
+                shard.stale_commits(id, (asked.caller, sender, CommitKind::Transactional), valid);
+        }
         let committers = shard.committers(id, asked.cx.image, checked);
         let is_old = asked.caller.api_version < TRANSACTIONAL_ERRORS_SINCE;
         let as_known = |error| match error {
@@ -135,9 +168,9 @@ impl GroupRequest for TxnOffsetCommitRequest {
             }
             error => error,
         };
-        let check = |topic: &str, index| {
-            let kind = OffsetRequest::Transactional;
-            committers.check(sender, kind, topic, index).map_err(as_known)
+        let check = |topic: &str, index| match stale.contains(&(topic, index)) {
+            true => Err(ErrorCode::UnknownMemberId),
+            false => committers.check(sender, kind, topic, index).map_err(as_known),
         };
         let mut turn = shard.turn(asked.cx);
         turn.out.producer =
@@ -184,6 +217,7 @@ impl GroupRequest for FetchOffsets {
         // Every client repeats the request after this error.
         let must_wait = !moved.is_empty() || super::shrunk::must_wait(&group, asked.cx.image);
         let checked = if must_wait { Err(ErrorCode::CoordinatorLoadInProgress) } else { checked };
+        let names_partitions = group.topics.is_some();
         let response = match checked {
             Ok(()) => super::fetch(&shard.offsets, &group, require_stable, asked.cx.image),
             Err(error) => OffsetFetchResponseGroup {
@@ -192,6 +226,9 @@ impl GroupRequest for FetchOffsets {
                 ..OffsetFetchResponseGroup::default()
             },
         };
+        if names_partitions {
+            shard.seeks.on_fetched(&response, asked.caller);
+        }
         Decision { records: moved, ..shard.reply(asked.to, response, asked.cx) }
     }
 }

@@ -110,6 +110,7 @@ impl Walk {
 
     fn request<R: ShardRequest<GroupShard>>(&mut self, api_version: i16, request: R) {
         let caller = Caller {
+            connected_ms: Default::default(),
             user: "u".into(),
             client_id: "c".to_owned(),
             client_host: "/127.0.0.1".to_owned(),

@@ -11,6 +11,7 @@ const EXPLICIT_NULL: &[u8] = &[1, 0, 1, 0];
 /// Sends a heartbeat. Returns the records that it caused.
 fn beat(harness: &mut Harness, token: u64, request: ConsumerGroupHeartbeatRequest) -> Vec<Vec<u8>> {
     let caller = Caller {
+        connected_ms: Default::default(),
         user: "u".into(),
         client_id: "c".into(),
         client_host: "/::1".into(),

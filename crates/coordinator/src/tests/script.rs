@@ -282,6 +282,7 @@ impl Run {
                     line.text
                 );
                 let caller = Caller {
+                    connected_ms: Default::default(),
                     user: "u".into(),
                     client_id: line.optional("client").unwrap_or_else(|| "c".to_owned()),
                     client_host: "/127.0.0.1".to_owned(),

@@ -22,6 +22,7 @@ impl Group {
     fn ask<R: ShardRequest<GroupShard>>(&mut self, request: R) -> R::Response {
         let client_host = "/127.0.0.1".to_owned();
         let caller = Caller {
+            connected_ms: Default::default(),
             user: "u".into(),
             client_id: "c".to_owned(),
             client_host,

@@ -101,6 +101,7 @@ impl Group {
     pub(super) fn ask<R: ShardRequest<GroupShard>>(&mut self, request: R) -> R::Response {
         let client_host = "/127.0.0.1".to_owned();
         let caller = Caller {
+            connected_ms: Default::default(),
             user: "u".into(),
             client_id: "c".to_owned(),
             client_host,
@@ -542,6 +543,7 @@ fn an_empty_group_changes_its_protocol() {
     assert!(group.harness.shard.offsets.has_offsets("g"));
     let client_host = "/127.0.0.1".to_owned();
     let caller = Caller {
+        connected_ms: Default::default(),
         user: "u".into(),
         client_id: "c".to_owned(),
         client_host,

@@ -256,6 +256,7 @@ impl Run {
 
     fn decide<R: ShardRequest<TransactionShard>>(&mut self, token: Token, request: R) -> Decision {
         let caller = Caller {
+            connected_ms: Default::default(),
             user: "u".into(),
             client_id: String::new(),
             client_host: String::new(),

@@ -29,6 +29,8 @@ pub enum Query {
     Withdraw(u64),
     /// Returns [`Reply::Mirrors`].
     Mirrors,
+    /// Returns [`Reply::Letters`].
+    Letters,
 }
 
 /// The response of a broker.
@@ -40,8 +42,19 @@ pub enum Reply {
     Places(Vec<ErasurePlace>),
     /// The mirrors of the topic.
     Mirrors(crate::state::ledger::Mirrors),
+    /// The topics that may have dead letters.
+    Letters(Vec<LetterTopic>),
     /// Why the query cannot be done.
     Refused(String),
+}
+
+/// A topic that may have dead letters.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LetterTopic {
+    /// `None` if the client may not describe it.
+    pub name: Option<String>,
+    /// Whether it is deleted, and can be brought back.
+    pub is_deleted: bool,
 }
 
 /// A kind of place with copies of records.

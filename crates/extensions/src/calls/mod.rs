@@ -25,6 +25,7 @@ macro_rules! json_query {
 pub mod backup;
 pub mod copies;
 pub mod erase;
+pub mod groups;
 pub mod losses;
 pub mod node;
 pub mod questions;
@@ -74,6 +75,10 @@ pub enum Call<'a> {
     Deleted,
     /// Lists, retries or drops the failed records of a share group.
     Queue(queue::Query),
+    /// Returns the partitions in which the members of a group have not followed a seek yet.
+    Seek(&'a str),
+    /// Returns how many topics of a share group the client may not describe.
+    HiddenTopics(&'a str),
     /// Returns the life of the cluster.
     Life,
     /// Returns the size and the use of one topic, or of all.
@@ -129,6 +134,10 @@ impl<'a> Call<'a> {
             losses::Query::parse(rest).map(Self::Losses)
         } else if let Some(rest) = text.strip_prefix(queue::PREFIX) {
             queue::Query::parse(rest).map(Self::Queue)
+        } else if let Some(group) = text.strip_prefix(groups::SEEK_PREFIX) {
+            Some(Self::Seek(group))
+        } else if let Some(group) = text.strip_prefix(groups::HIDDEN_PREFIX) {
+            Some(Self::HiddenTopics(group))
         } else if text == crate::jobs::QUERY {
             Some(Self::Jobs)
         } else if let Some(topic) = text.strip_prefix(crate::jobs::TABLE_QUERY) {
@@ -167,6 +176,8 @@ impl<'a> Call<'a> {
             Self::Changes => "ListChanges",
             Self::Deleted => "ListDeletedTopics",
             Self::Queue(_) => "FailedRecords",
+            Self::Seek(_) => "DescribeSeek",
+            Self::HiddenTopics(_) => "CountHiddenTopics",
             Self::Life => "DescribeLife",
             Self::Controllers => "ListControllers",
             Self::Builds => "ListBuilds",
@@ -218,13 +229,15 @@ impl<'a> Call<'a> {
             Self::Usage(None) | Self::Deleted => Right::OfEachItem,
             // The handler also checks the topic, and `Read` on both for a change.
             Self::Queue(query) => Right::DescribeGroup(&query.group),
+            Self::Seek(group) | Self::HiddenTopics(group) => Right::DescribeGroup(group),
             Self::Find(_, topic) => Right::ReadTopic(topic),
             Self::Erase(topic, Erase::Place(_) | Erase::Close(_) | Erase::Withdraw(_)) => {
                 Right::Erase(topic)
             }
-            Self::Erase(topic, Erase::List | Erase::Status { .. } | Erase::Mirrors) => {
-                Right::WatchErasure(topic)
-            }
+            Self::Erase(
+                topic,
+                Erase::List | Erase::Status { .. } | Erase::Mirrors | Erase::Letters,
+            ) => Right::WatchErasure(topic),
             Self::Backup(Backup::Facts | Backup::Schedule | Backup::Creations)
             | Self::Controllers
             | Self::Builds

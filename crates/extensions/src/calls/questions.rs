@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::node::{CONTROLLERS_QUERY, CoordinatorMemory, FewInodes, NodeQuery};
 use super::node::{RefusedConnection, Series, SlowDisk};
-use super::{FIND_PREFIX, MARK_PREFIX, backup, copies, erase, losses, queue, store, usage};
+use super::{FIND_PREFIX, MARK_PREFIX, backup, copies, erase, groups, losses, queue, store, usage};
 use crate::builds::{self, Builds};
 use crate::jobs::{self, JobStatus};
 use crate::state::hold::Hold;
@@ -59,6 +59,8 @@ questions! {
     without_key(hash: u32, topic: &str) -> Ranges = format!("{FIND_PREFIX}{hash} {topic}");
     without_mark(mark: KeyMark, topic: &str) -> Ranges = format!("{MARK_PREFIX}{} {topic}", mark.hash());
 
+    seek(group: &str) -> Vec<groups::Unfollowed> = format!("{}{group}", groups::SEEK_PREFIX);
+    hidden_topics(group: &str) -> usize = format!("{}{group}", groups::HIDDEN_PREFIX);
     erase(topic: &str, query: &erase::Query) -> erase::Reply = query.text(topic);
     losses(query: &losses::Query) -> losses::Reply = query.text();
     queue(query: &queue::Query) -> queue::Reply = query.text();

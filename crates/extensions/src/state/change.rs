@@ -115,6 +115,17 @@ impl Change {
         }
         Self { kind, text: printable(text), undo }
     }
+
+    /// Whether this change has taken the name from its topic, or has given that topic other offsets.
+    #[must_use]
+    pub fn ends_topic(&self, name: &str) -> bool {
+        let counts = self
+            .text
+            .strip_prefix(&format!("changed the partitions of {name}: "))
+            .and_then(|rest| rest.split_once(" -> "));
+        self.text.starts_with(&format!("deleted the topic {name}:"))
+            || counts.is_some_and(|(old, new)| new.parse::<u32>().ok() < old.parse().ok())
+    }
 }
 
 impl Author {

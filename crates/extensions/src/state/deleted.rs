@@ -20,6 +20,8 @@ pub struct Head {
     pub until_ms: i64,
     /// The id of its source, if it is a view.
     pub source: Option<String>,
+    /// The sequence of the newest [erasure](super::ledger) at its deletion. Kalda 0.2 has not stored it.
+    pub erasure_sequence: Option<i64>,
 }
 
 /// A topic whose deletion is final. A broker that has missed the deletion may remove its logs only because of this note.
@@ -84,6 +86,9 @@ pub struct Report {
     pub topics: BTreeMap<String, (Head, Vec<Partition>)>,
     /// The logs on its disks, also those that it is about to remove.
     pub logs: BTreeMap<String, BTreeMap<i32, KeptLog>>,
+    /// The `retention.ms` of each topic that was deleted longer ago than that.
+    #[serde(default)]
+    pub exceeded_retention_ms: BTreeMap<String, i64>,
     /// The id at which the next page begins, if there is one.
     pub next: Option<String>,
 }

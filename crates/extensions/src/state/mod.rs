@@ -6,6 +6,7 @@ pub mod erasure;
 pub mod hold;
 pub mod ledger;
 pub mod life;
+pub mod lineage;
 pub mod mirror;
 pub mod queue;
 pub mod shrink;

@@ -10,6 +10,7 @@ use kalda_inspect::calls;
 use kalda_inspect::polling::Polling;
 use kalda_model::CollectTree as _;
 
+use super::LetterTopic;
 use super::{Bound, ErasurePlace, ErasureTarget, Kind, Mirrors, Order, Query, Reply, SetAside};
 use crate::error::{refuse, waiting_for};
 use crate::retries::Retries;
@@ -179,6 +180,18 @@ pub async fn withdraw(admin: &Admin, topic: &str, id: u64) -> Result<()> {
 pub async fn mirrors(admin: &Admin, topic: &str) -> Result<Option<Mirrors>> {
     match calls::ask_any(admin, &questions::erase(topic, &Query::Mirrors)).await? {
         Some(Reply::Mirrors(mirrors)) => Ok(Some(mirrors)),
+        Some(Reply::Refused(why)) => refuse(why),
+        _ => Ok(None),
+    }
+}
+
+/// The topics that may have dead letters of a topic. `None` if no broker can tell.
+///
+/// # Errors
+/// The cluster refuses, or does not respond.
+pub async fn letter_topics(admin: &Admin, topic: &str) -> Result<Option<Vec<LetterTopic>>> {
+    match calls::ask_any(admin, &questions::erase(topic, &Query::Letters)).await? {
+        Some(Reply::Letters(all)) => Ok(Some(all)),
         Some(Reply::Refused(why)) => refuse(why),
         _ => Ok(None),
     }

@@ -47,6 +47,10 @@ struct Followed {
     due: Vec<(Entry, Instant)>,
     /// For the first of them.
     report: Option<ErasureReport>,
+    /// The names of its copies. After `undelete --as` in the source, it has two.
+    copies: Vec<String>,
+    /// How many of these have the first entry applied.
+    erased_copies: usize,
 }
 
 impl Erasures {
@@ -73,8 +77,10 @@ impl Erasures {
             }
         }
         for topic in new {
-            let followed = Followed { sequence: ledger.last_sequence, ..Followed::default() };
-            self.topics.insert(topic.id.to_string(), followed);
+            let followed = self.topics.entry(topic.id.to_string()).or_default();
+            if followed.copies.is_empty() {
+                *followed = Followed { sequence: ledger.last_sequence, ..Followed::default() };
+            }
         }
         self.read = self.read.max(Some(ledger.last_sequence));
         Ok(())
@@ -103,13 +109,21 @@ impl Erasures {
     /// Works on the due erasures in the topics that follow the source.
     pub(super) async fn follow(&mut self, target: &Admin, here: &TargetTopics) -> Vec<Problem> {
         let (began, mut problems) = (Instant::now(), Vec::new());
+        let mut by_origin = BTreeMap::<&str, Vec<&TopicDescription>>::new();
+        // A copy that outlives its topic in the source still has the records.
         for copy in here.unswitched() {
-            // A copy that outlives its topic in the source still has the records.
             let origin = here.own(&copy.name, ORIGIN).and_then(|origin| origin.rsplit_once('/'));
-            let Some(followed) = origin.and_then(|(_, id)| self.topics.get_mut(id)) else {
-                continue;
-            };
-            while began.elapsed() < ROUND_MAX {
+            origin.into_iter().for_each(|(_, id)| by_origin.entry(id).or_default().push(copy));
+        }
+        for (id, followed) in &mut self.topics {
+            let copies = by_origin.remove(id.as_str()).unwrap_or_default();
+            let names = Vec::from_iter(copies.iter().map(|copy| copy.name.clone()));
+            if followed.copies != names {
+                (followed.copies, followed.erased_copies, followed.report) = (names, 0, None);
+            }
+            while let Some(copy) =
+                copies.get(followed.erased_copies).filter(|_| began.elapsed() < ROUND_MAX)
+            {
                 match followed.step(target, copy).await {
                     Ok(true) => continue,
                     Ok(false) => problems.extend(followed.lateness().map(|why| problem(copy, why))),
@@ -160,7 +174,12 @@ impl Followed {
                 if !is_copied && since.elapsed() < FETCH_MAX {
                     return Ok(false);
                 }
-                self.report.insert(ErasureReport::new(topic, within(order, end)))
+                // The target remembers each id for one topic.
+                let order = Order {
+                    id: order.id.wrapping_add((self.erased_copies as u64) << 32),
+                    ..within(order, end)
+                };
+                self.report.insert(ErasureReport::new(topic, order))
             }
         };
         if !report.order.bounds.is_empty() {
@@ -176,7 +195,10 @@ impl Followed {
             }
             erase::close(target, topic, report.order.id).await?;
         }
-        (self.sequence, self.report) = (self.due.remove(0).0.sequence, None);
+        (self.erased_copies, self.report) = ((self.erased_copies + 1) % self.copies.len(), None);
+        if self.erased_copies == 0 {
+            self.sequence = self.due.remove(0).0.sequence;
+        }
         Ok(true)
     }
 

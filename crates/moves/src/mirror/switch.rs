@@ -10,8 +10,11 @@ use std::time::Duration;
 
 use kalda_client::admin::{AlterOp, ConfigResource, TopicDescription};
 use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec::Latest};
+use kalda_extensions::settings::DELETION_PROTECTION;
+use kalda_extensions::settings::Purpose;
 use kalda_inspect::polling::Polling;
 use kalda_inspect::schemas::copy::OtherRegistry;
+use kalda_operations::copies::{self, Inheritance};
 
 use super::access::Access;
 use super::epochs::{self, Above};
@@ -30,6 +33,7 @@ use super::{
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::Offsets;
 use crate::retries::Retries;
+use crate::topic_settings;
 use crate::{Error, Notes, Result};
 
 /// What is switched.
@@ -148,6 +152,7 @@ pub async fn switch_with(
         }
     }
     lost.extend(losses::expired(&TargetTopics::read(target).await?, scope));
+    protect(source, target, &names, notes).await?;
     set_state(target, &here, &topics, SWITCHED).await?;
     // Not earlier: a marker takes an offset, and after that the topic cannot follow its source again.
     for (topic, finding) in hanging {
@@ -385,6 +390,28 @@ impl Scope {
             Self::All => true,
         }
     }
+}
+
+/// Until now, the mirror had to be able to trim its copies.
+async fn protect(
+    source: Option<&Admin>,
+    target: &Admin,
+    names: &[&str],
+    notes: Notes<'_>,
+) -> Result<()> {
+    let Some(source) = source else {
+        notes(format!(
+            "Without the source, no topic gets {DELETION_PROTECTION}. Set it where you need it."
+        ));
+        return Ok(());
+    };
+    for (name, settings) in
+        topic_settings::read(source, &Vec::from_iter(names.iter().map(ToString::to_string))).await?
+    {
+        let last = Inheritance::of(&settings.own, Purpose::Mirror).last;
+        copies::finish(target, &name, &last).await?.into_iter().for_each(notes);
+    }
+    Ok(())
 }
 
 /// Repeats the origin of each topic, so that the controller refuses a request that arrives after a later step.

@@ -8,6 +8,7 @@ use kalda_client::{Admin, ErrorCode};
 use kalda_extensions::settings::Purpose;
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
 use kalda_model::CollectTree as _;
+use kalda_operations::copies::{Brokers, Inheritance};
 
 use super::fence::is_fence;
 use super::findings::{FINDINGS, Finding};
@@ -117,7 +118,15 @@ impl Planner {
         let mut changes = Changes::default();
         let names = Vec::from_iter(source.keys().filter(|it| !target.is_switched(it)).cloned());
         // A broker that restarts counts too, because a topic keeps its number of replicas.
-        let brokers = clusters.target.endpoints(true).await?.nodes.len();
+        let brokers = Brokers {
+            source: clusters
+                .source
+                .nodes()
+                .await?
+                .len()
+                .max(source.values().map(replicas).max().unwrap_or(0)),
+            target: clusters.target.endpoints(true).await?.nodes.len(),
+        };
         for (name, settings) in topic_settings::read_each(clusters.source, &names).await? {
             let (Some(topic), here) = (source.get(&name), target.settings.get(&name)) else {
                 continue;
@@ -184,7 +193,8 @@ impl Planner {
                 notes.push(format!("{topic}: {name} is not copied; set it here if needed"));
             }
         }
-        settings.own.retain(|name, value| !is_of_cluster(name) && !is_fence(name, value));
+        settings.own = Inheritance::of(&settings.own, Purpose::Mirror).first;
+        settings.own.retain(|name, value| !is_fence(name, value));
         settings.effective.retain(|name, value| !is_fence(name, value));
         let mut all = settings.effective.clone();
         all.extend(settings.own.clone());
@@ -220,11 +230,12 @@ impl Changes {
         plan: &MirrorPlan,
         topic: &TopicDescription,
         it: TopicSettings,
-        brokers: usize,
+        brokers: Brokers,
     ) {
         let had = replicas(topic);
-        if had > brokers {
-            self.notes.push(format!("{}: it gets {brokers} instead of {had} replicas", topic.name));
+        let has = brokers.replicas_for(had);
+        if has < had {
+            self.notes.push(format!("{}: it gets {has} instead of {had} replicas", topic.name));
         }
         // With the defaults of the target, retention could delete the first records at once.
         let mut configs: Settings = it.effective.into_iter().chain(it.own).collect_tree();
@@ -232,7 +243,7 @@ impl Changes {
         configs.insert(ORIGIN.to_owned(), plan.origin_of(topic));
         self.new.push(NewTopic {
             configs,
-            replication_factor: i16::try_from(had.min(brokers)).ok(),
+            replication_factor: i16::try_from(has).ok(),
             ..NewTopic::new(&topic.name, topic.partitions.len() as i32)
         });
     }

@@ -64,7 +64,9 @@ impl Erasures {
         }
         for entry in &ledger.entries {
             let is_named = |topic: &&Restoring<'_>| {
-                entry.topic == topic.saved.name || entry.topic == topic.name
+                entry.topic_id == topic.saved.id
+                    || entry.topic == topic.saved.name
+                    || entry.topic == topic.name
             };
             for Restoring { saved, name, partitions } in topics.iter().filter(is_named) {
                 let Some(order) = entry.order() else {

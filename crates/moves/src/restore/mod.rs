@@ -25,7 +25,10 @@ use std::sync::Arc;
 
 use kalda_client::Admin;
 use kalda_client::admin::{ConfigResource, NewTopic, Operation, ResourceType, TopicDescription};
+use kalda_extensions::state::lineage::{self, Lineage, Offsets};
 use kalda_model::CollectTree as _;
+use kalda_model::Tree as _;
+use kalda_operations::copies::{self, Brokers};
 
 use crate::cluster_state::{self, ClusterState};
 use crate::error::refuse;
@@ -160,14 +163,20 @@ pub async fn restore(
     let mut topics = Vec::from_iter(plan.names.values().cloned());
     topics
         .extend(recovered.names().into_iter().filter(|it| !plan.names.contains_key(*it)).cloned());
-    let (group_count, state) = (groups.len(), std::mem::take(&mut plan.snapshot.state));
+    let (group_count, mut state) = (groups.len(), std::mem::take(&mut plan.snapshot.state));
+    if !options.has(Part::Settings) {
+        // A queue is not the same without its settings, so a restore of some topics has those of their groups.
+        let restored =
+            BTreeSet::of(groups.names().filter(|_| !options.skipped.contains(&Part::Settings)));
+        state.keep_settings_of(|group| restored.iter().any(|name| *name == group));
+    }
     check_state(admin, &state, &topics, options).await?;
     let denials = rights::denials(admin, &state, &plan.names, options).await?;
     if options.is_dry_run {
         let here = leaders.refresh().await?;
         recovered.survey(&leaders, repository, &plan.marks, &here).await?;
     } else {
-        denials.create(admin, notes).await?;
+        denials.create(admin).await?.into_iter().for_each(notes);
         let filling =
             fill::fill_topics(&leaders, repository, &mut plan, &planned, &mut recovered, notes);
         shortfalls.extend(groups.commit(admin, &Box::pin(filling).await?).await?);
@@ -178,10 +187,7 @@ pub async fn restore(
         }
     }
     // Only now, because a client may have created a topic in the meantime.
-    let mut others = match options.has(Part::Settings) {
-        true => state.plan_settings(admin, &topics, notes).await?,
-        false => Vec::new(),
-    };
+    let mut others = state.plan_settings(admin, &topics, notes).await?;
     if !options.is_dry_run {
         // Defaults such as min.insync.replicas apply to the first new record.
         for (resource, settings) in &mut others {
@@ -189,6 +195,9 @@ pub async fn restore(
                 let cause = format!("a dead letter topic is not restored: {refusal}");
                 shortfalls.push(Shortfall { topic: None, partition: None, reach_ms: None, cause });
             }
+        }
+        for topic in &planned {
+            copies::finish(admin, topic.name(), &topic.last).await?.into_iter().for_each(notes);
         }
         open_topics(admin, &planned, &recovered).await?;
         restore_access(admin, &state, options, &plan.marks, notes).await?;
@@ -405,13 +414,29 @@ fn plan_topics(
     (brokers, now_ms): (usize, i64),
     notes: Notes<'_>,
 ) -> Result<Vec<Planned>> {
+    // A backup does not count its brokers, but internal topics have a replica on each of the first three.
+    let source =
+        snapshot.topics.values().map(|(topic, _)| topic.replication_factor).max().unwrap_or(0);
+    let brokers = Brokers { source, target: brokers };
+    // Only dead letters remember the id of a topic across a restore.
+    let has_letters = snapshot
+        .state
+        .group_settings
+        .values()
+        .any(|settings| settings.contains_key(cluster_state::DEAD_LETTER_TOPIC));
     let plan = |(saved, histories): &(Topic, Vec<History>), name: &String| {
         let new = NewTopic::new(name, histories.len() as i32);
         if let Some(source) = views.get(name) {
             return Ok(Planned::view(saved, new, source, brokers));
         }
         let new = NewTopic { configs: options.settings.clone(), ..new };
-        let planned = Planned::new(saved, new, brokers, notes);
+        let mut planned = Planned::new(saved, new, brokers, notes);
+        if let (true, Ok(id)) = (has_letters, saved.id.parse()) {
+            planned.last.insert(
+                lineage::SETTING.to_owned(),
+                Lineage::of(&saved.settings).after(id, Offsets::Same).to_string(),
+            );
+        }
         let pieces = histories.iter().flat_map(|it| &it.pieces);
         let oldest_ms = pieces.map(|it| it.first_ms).filter(|ms| *ms >= 0).min();
         let size = |history: &History| {
@@ -459,16 +484,14 @@ async fn check_state(
             "the backup has ACLs, and this cluster has no authorizer: set one, or use --skip acls",
         );
     }
-    if options.has(Part::Settings) {
-        for (resource, mut settings) in state.plan_settings(admin, topics, &drop).await? {
-            // The backup may bring the prefix that this name needs.
-            settings.remove(cluster_state::DEAD_LETTER_TOPIC);
-            match cluster_state::check_set(admin, &resource, &settings).await {
-                Err(error) if !error.is_retriable() => {
-                    return refuse(format!("{error} (--skip settings restores the rest)"));
-                }
-                checked => checked?,
+    for (resource, mut settings) in state.plan_settings(admin, topics, &drop).await? {
+        // The backup may bring the prefix that this name needs.
+        settings.remove(cluster_state::DEAD_LETTER_TOPIC);
+        match cluster_state::check_set(admin, &resource, &settings).await {
+            Err(error) if !error.is_retriable() => {
+                return refuse(format!("{error} (--skip settings restores the rest)"));
             }
+            checked => checked?,
         }
     }
     Ok(())

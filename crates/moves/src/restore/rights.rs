@@ -36,6 +36,9 @@ pub(super) async fn denials(
         acls.extend(state.saved_acls()?);
     }
     let names = names.iter().map(|(original, copy)| Names { original, copy });
+    for names in names.clone().filter(|names| names.original != names.copy) {
+        denials::check_readers(&acls, names)?;
+    }
     // A whole restore brings the ACLs of the old names back by itself.
     let names = names.filter(|names| names.original != names.copy || !options.has(Part::Acls));
     Ok(Denials::plan(admin, &acls, &Vec::from_iter(names)).await?)

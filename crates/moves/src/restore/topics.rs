@@ -7,6 +7,7 @@ use kalda_client::{Admin, ErrorCode, OffsetSpec, Uuid};
 use kalda_extensions::settings::Purpose;
 use kalda_extensions::tables;
 use kalda_model::CollectTree as _;
+use kalda_operations::copies::{Brokers, Inheritance};
 use kalda_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 
 use super::marks::Marks;
@@ -23,41 +24,49 @@ pub(super) struct Planned {
     pub(super) saved: String,
     new: NewTopic,
     effective: Settings,
+    /// The settings that it gets when it is filled.
+    pub(super) last: Settings,
     exists: bool,
 }
 
 impl Planned {
-    pub(super) fn new(saved: &Topic, mut new: NewTopic, brokers: usize, notes: Notes<'_>) -> Self {
-        if saved.replication_factor > brokers {
-            let had = saved.replication_factor;
+    pub(super) fn new(
+        saved: &Topic,
+        mut new: NewTopic,
+        brokers: Brokers,
+        notes: Notes<'_>,
+    ) -> Self {
+        let (had, replicas) =
+            (saved.replication_factor, brokers.replicas_for(saved.replication_factor));
+        if replicas < had {
             notes(format!(
-                "{} gets {brokers} instead of {had} replicas: there are no more brokers.",
+                "{} gets {replicas} instead of {had} replicas: there are no more brokers.",
                 new.name
             ));
         }
-        new.replication_factor = i16::try_from(saved.replication_factor.min(brokers)).ok();
+        new.replication_factor = i16::try_from(replicas).ok();
         let mut effective = saved.effective.clone();
-        for (name, value) in &saved.settings {
-            // Throttles name the brokers of the source.
-            if Purpose::Restore.includes(name) {
-                new.configs.entry(name.clone()).or_insert_with(|| value.clone());
-            } else if name == tables::MODE
-                && tables::Mode::parse(value).is_some()
-                && !new.configs.contains_key(name)
-            {
-                notes(format!(
-                    "{} is written to no table. Set {name}, and a new {}.",
-                    new.name,
-                    tables::TABLE
-                ));
-            }
+        let Inheritance { first, mut last } = Inheritance::of(&saved.settings, Purpose::Restore);
+        last.retain(|name, _| !new.configs.contains_key(name));
+        let has_table = saved
+            .settings
+            .get(tables::MODE)
+            .is_some_and(|mode| tables::Mode::parse(mode).is_some());
+        if has_table && !new.configs.contains_key(tables::MODE) {
+            notes(format!(
+                "{} is written to no table. Set {}, and a new {}.",
+                new.name,
+                tables::MODE,
+                tables::TABLE
+            ));
         }
+        new.configs = first.into_iter().chain(new.configs).collect_tree();
         effective.retain(|name, _| !new.configs.contains_key(name));
-        Self { saved: saved.name.clone(), new, effective, exists: false }
+        Self { saved: saved.name.clone(), new, effective, last, exists: false }
     }
 
     /// The defaults of the cluster mean nothing for a view, so it gets only its own settings.
-    pub(super) fn view(saved: &Topic, mut new: NewTopic, source: &str, brokers: usize) -> Self {
+    pub(super) fn view(saved: &Topic, mut new: NewTopic, source: &str, brokers: Brokers) -> Self {
         // Partitions can have been added between the two backups of a point in time.
         new.partitions = None;
         new.configs.insert(VIEW_SOURCE.to_owned(), source.to_owned());

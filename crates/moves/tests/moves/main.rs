@@ -176,7 +176,7 @@ impl Cluster {
         );
         write(&self.producer(), topic, "d").await;
         assert_eq!(self.work(topic, &[Acknowledge::Accept]).await, [3]);
-        queue::change(&self.admin, ("g", &at), &failed, queue::Step::Retry, patience)
+        queue::ask(&self.admin, "g", &at, queue::Step::Retry(vec![(0, 0)]), patience)
             .await
             .unwrap();
         assert_eq!(self.work(topic, &[Acknowledge::Accept]).await, [0]);

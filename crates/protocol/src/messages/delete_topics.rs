@@ -41,6 +41,9 @@ pub struct DeletedTopicStep {
     pub name: Option<String>,
     pub partitions: Vec<KeptPartition>,
     pub validate_only: bool,
+    /// Whether the topic comes back with `retention.ms=-1`.
+    #[tag(0)]
+    pub keeps_records: bool,
 }
 
 /// One of [`DeletedTopicStep::partitions`], by index.
@@ -48,6 +51,9 @@ pub struct DeletedTopicStep {
 pub struct KeptPartition {
     /// The brokers that have its whole log. Without any, it begins empty.
     pub brokers: Vec<i32>,
+    /// The end of that log. Kalda 0.2 leaves it at zero.
+    #[tag(0)]
+    pub end: i64,
 }
 
 /// One of [`DeleteTopicsRequest::topics`].

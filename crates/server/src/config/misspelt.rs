@@ -14,17 +14,20 @@ const DISTANCE_MAX: usize = 4;
 const LISTENER_DISTANCE_MAX: usize = 2;
 
 /// The prefixes of the settings that protect a cluster or keep its records.
-const VITAL: [&str; 26] = [
+const VITAL: [&str; 29] = [
     "allow.everyone.",
     "alter.config.policy.",
     "audit.log.",
     "authorizer.",
+    "backup.",
     "config.include",
     "connections.max.reauth.",
     "console.access",
     "console.oidc.",
     "create.topic.policy.",
     "default.replication.factor",
+    "delete.topic.",
+    "deleted.topic.",
     "http.security.",
     "listener.security.",
     "listeners",

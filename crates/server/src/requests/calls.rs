@@ -1,5 +1,6 @@
 //! Passes each of Kalda's own calls to its handler. `authorization/calls.rs` has checked its right.
 
+use kalda_coordinator::DescribeSeek;
 use kalda_extensions::builds::{Build, Builds};
 use kalda_extensions::calls::Call;
 use kalda_extensions::calls::losses::{Query, Reply};
@@ -10,6 +11,8 @@ use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 
 use super::dispatch::RequestContext;
+use super::handlers::group_caller::caller;
+use super::handlers::share_group_offsets::hidden_topics;
 use super::metrics::{clients, topic_bytes};
 use super::{backup, changes, copies, deleted, jobs, keys, queues, registry, usage};
 use crate::cluster::Cluster;
@@ -37,6 +40,8 @@ pub(crate) async fn serve(
         Call::Usage(topic) => Box::pin(usage::serve(cx, topic)).await,
         Call::Queue(query) => Box::pin(queues::serve(cx, query)).await,
 
+        Call::Seek(group) => Box::pin(seek(cx, group)).await,
+        Call::HiddenTopics(group) => Box::pin(hidden_topics(cx, group)).await,
         Call::Life => Ok(serde_json::json!(broker.cluster.history.life(&broker.node)).to_string()),
         Call::Changes => Ok(serde_json::json!(changes::history(&broker.node)).to_string()),
         Call::Deleted => Ok(Box::pin(deleted::serve(cx, &request.kalda_selection)).await),
@@ -59,6 +64,13 @@ pub(crate) async fn serve(
         Call::Node(NodeQuery::SlowDisks) => Ok(slow_disks(&broker.cluster)),
         Call::Node(query) => Ok(broker.watch.select(query).await),
     }
+}
+
+async fn seek(cx: &RequestContext, group: &str) -> Result<String, ErrorCode> {
+    let (all, request) = (&cx.broker.coordinators, DescribeSeek(group.to_owned()));
+    let mut unfollowed = all.groups.ask(all, group, &caller(cx), request).await?;
+    unfollowed.retain(|own| cx.broker.cluster.access_control.shows_topic(&cx.caller, &own.topic));
+    Ok(serde_json::json!(unfollowed).to_string())
 }
 
 fn slow_disks(cluster: &Cluster) -> String {

@@ -3,11 +3,14 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use kalda_extensions::state::deleted::Head;
 use kalda_extensions::state::deleted::{Report, Selection, parse};
 use kalda_metadata::Image;
+use kalda_metadata::config::topic_key;
 use kalda_model::{CollectTree as _, TopicId, Uuid};
 
 use super::dispatch::RequestContext;
+use crate::node::Node;
 
 /// A page ends with the topic that reaches this number of partitions.
 const PAGE_PARTITIONS: usize = 4096;
@@ -21,7 +24,15 @@ pub(super) async fn serve(cx: &RequestContext, selection: &str) -> String {
     node.published(node.received_end()).await;
     let replicas = Arc::clone(&cx.broker.replicas);
     let look = move || {
-        let (mut report, ids) = select(&replicas.node.image(), &selection);
+        let image = replicas.node.image();
+        let (mut report, ids) = select(&image, &selection);
+        let exceeded = |(id, (head, _)): (&String, &(Head, _))| {
+            Some((
+                id.clone(),
+                exceeded_retention_ms(&replicas.node, &image, id.parse().ok()?, head)?,
+            ))
+        };
+        report.exceeded_retention_ms = report.topics.iter().filter_map(exceeded).collect_tree();
         report.logs = ids.into_iter().flat_map(|ids| replicas.kept.logs_of(ids)).collect_tree();
         report
     };
@@ -31,6 +42,7 @@ pub(super) async fn serve(cx: &RequestContext, selection: &str) -> String {
         report.topics.extract_if(.., |_, (head, _)| !control.shows_topic(&cx.caller, &head.name))
     {
         report.logs.remove(&id);
+        report.exceeded_retention_ms.remove(&id);
     }
     report
         .logs
@@ -38,6 +50,18 @@ pub(super) async fn serve(cx: &RequestContext, selection: &str) -> String {
         .filter(|(id, _)| !report.topics.contains_key(*id))
         .for_each(|(_, logs)| logs.clear());
     serde_json::to_string(&report).expect("the keys of its maps are strings or numbers")
+}
+
+fn exceeded_retention_ms(node: &Node, image: &Image, id: TopicId, head: &Head) -> Option<i64> {
+    let (sources, own) = (node.config_sources(image), image.deleted_settings(id));
+    let value = |name| sources.topic(topic_key(name)?, Some(&own)).value;
+    value("cleanup.policy").filter(|policy| policy.contains("delete") && head.source.is_none())?;
+    let age_ms = node.clock.wall_ms().0 - head.deleted_ms;
+    value("retention.ms")?
+        .trim()
+        .parse()
+        .ok()
+        .filter(|retention_ms| (0..age_ms).contains(retention_ms))
 }
 
 /// A report without logs, and the ids of the topics whose logs belong into it.
@@ -86,7 +110,13 @@ mod tests {
         let owner = kalda_metadata::Notes::Deletions.resource();
         let partitions = vec![Partition::default(); PAGE_PARTITIONS / 2];
         for (id, name) in [(10, "a"), (20, "b"), (30, "a")] {
-            let head = Head { name: name.to_owned(), deleted_ms: 0, until_ms: 1, source: None };
+            let head = Head {
+                name: name.to_owned(),
+                deleted_ms: 0,
+                until_ms: 1,
+                source: None,
+                erasure_sequence: None,
+            };
             for (name, value) in notes(Uuid(id), &head, &partitions, &ConfigMap::new()) {
                 let record = ConfigRecord {
                     resource_type: owner.kind as i8,

@@ -226,10 +226,12 @@ pub(super) async fn erasure_status(
 async fn has_tables(broker: &Broker, topic: &TopicImage) -> Result<bool, Error> {
     let noted = locations(&broker.node.image(), topic);
     match (broker.tables.warehouse(&broker.node, false)?, noted.first()) {
-        (Some(warehouse), _) => match warehouse.find_all(&topic.name, &noted).await? {
-            true => Ok(true),
-            false => check_is_mounted(&broker.node.image(), &warehouse).await.map(|()| false),
-        },
+        (Some(warehouse), _) => {
+            match warehouse.find_all([&topic.name, &topic.id.to_string()], &noted).await? {
+                true => Ok(true),
+                false => check_is_mounted(&broker.node.image(), &warehouse).await.map(|()| false),
+            }
+        }
         (None, Some(location)) => Err(missing(location, &topic.name)),
         (None, None) => Ok(false),
     }

@@ -1,5 +1,6 @@
 //! `kalda acl`: the usual ACLs in a few words.
 
+use kalda_operations::access::{AddAcls, DeleteAcls, Entry};
 use kalda_operations::users::{filter_of, why_useless};
 use kalda_security::{
     Acl, CLUSTER_NAME, Host, Operation, PatternKind, Permission, Principal, ResourceKind,
@@ -142,16 +143,7 @@ fn deny(request: &Request) -> Outcome {
 }
 
 pub(super) fn add(request: &Request, all: &[Acl]) -> Outcome {
-    if let Some(why) = all.iter().find_map(why_useless) {
-        return Err(Failure::usage(why));
-    }
-    request.require_authorizer()?;
-    request.connected(async |client| {
-        let admin = client.admin();
-        request.check_right(&admin, Operation::Alter, (ResourceKind::Cluster, "")).await?;
-        if request.is_dry_run() { Ok(()) } else { Ok(admin.create_acls(all).await?) }
-    })?;
-    report(request, ["Added", "add"], all)
+    request.operate(AddAcls { acls: all.iter().map(Entry::from).collect(), ..AddAcls::default() })
 }
 
 fn delete(request: &Request) -> Outcome {
@@ -159,26 +151,7 @@ fn delete(request: &Request) -> Outcome {
         request,
         if request.parsed.has("denied") { Permission::Deny } else { Permission::Allow },
     )?;
-    request.require_authorizer()?;
-    request.connected(async |client| {
-        let admin = client.admin();
-        request.check_right(&admin, Operation::Alter, (ResourceKind::Cluster, "")).await?;
-        // A misspelt name must not look like a right that is taken away.
-        for acl in &all {
-            if admin.describe_acls(&filter_of(acl)).await?.is_empty() {
-                return Err(Failure::Message(format!(
-                    "There is no ACL to {}. `kalda acl list` shows them.",
-                    text(acl)
-                )));
-            }
-        }
-        request.confirm(&format!("Delete {} ACL(s) of {}", all.len(), principal(request)))?;
-        if !request.is_dry_run() {
-            admin.delete_acls(&Vec::from_iter(all.iter().map(filter_of))).await?;
-        }
-        Ok(())
-    })?;
-    report(request, ["Deleted", "delete"], &all)
+    request.operate(DeleteAcls { acls: all.iter().map(Entry::from).collect() })
 }
 
 fn explain(request: &Request) -> Outcome {
@@ -212,31 +185,6 @@ fn line(change: &Change) -> String {
     let host = Some(acl.host.text()).filter(|it| *it != "*").map(|it| format!(" --host {it}"));
     let (who, what) = (quoted(&acl.principal.to_string()), operation(acl.operation));
     format!("kalda acl {verb} {who} {what} --{resource}{prefixed}{}", host.unwrap_or_default())
-}
-
-fn text(acl: &Acl) -> String {
-    let Acl { principal, operation, name, .. } = acl;
-    let [permission, kind] = [acl.permission.name(), acl.resource.name()].map(str::to_lowercase);
-    let prefix = if acl.pattern == PatternKind::Prefixed { " prefix" } else { "" };
-    let host = Some(acl.host.text()).filter(|it| *it != "*").map(|it| format!(" from {it}"));
-    format!(
-        "{permission} {principal} {operation:?} on {kind}{prefix} {name}{}",
-        host.unwrap_or_default()
-    )
-}
-
-fn report(request: &Request, verbs: [&str; 2], all: &[Acl]) -> Outcome {
-    all.iter().try_for_each(|acl| {
-        let data = json!({
-            "principal": acl.principal.to_string(),
-            "permission": acl.permission.name(),
-            "operation": acl.operation.name(),
-            "resourceType": acl.resource.name(),
-            "name": &*acl.name,
-            "patternType": acl.pattern.name(),
-        });
-        request.report(verbs, &format!("the ACL to {}", text(acl)), data)
-    })
 }
 
 fn list(request: &Request) -> Outcome {

@@ -32,6 +32,14 @@ pub(super) fn operands(name: &'static str) -> Arg {
     operand(name).action(ArgAction::Append)
 }
 
+pub(super) fn topic_id() -> Arg {
+    option(
+        "id",
+        "ID",
+        "Only the topic with this id, whatever its name is now. Undo commands have it.",
+    )
+}
+
 pub(super) fn json() -> Arg {
     flag("json", "Print the result as JSON.")
 }

@@ -11,10 +11,13 @@ use std::time::Duration;
 use clap::Arg;
 use kalda_bucket::SystemBuckets;
 use kalda_client::Admin;
+use kalda_client::Client;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_moves::locations::{Granting, ensure_allowed};
 use kalda_moves::schedule::{self, Awaited, Status, facts};
 use kalda_moves::{Keep, Repository, SaveOptions, Scope, Selection, Summary};
+use kalda_operations::Actor;
+use kalda_operations::settings::{Alter, Owner};
 use kalda_operations::units::duration_ms;
 use serde_json::{Value, json};
 
@@ -114,7 +117,15 @@ fn run(request: &Request) -> Outcome {
         Some("off") if OF_BACKUPS.iter().any(|it| parsed.has(it)) => Err(Failure::usage(
             "--schedule off ends the whole schedule, and takes no other option.",
         )),
-        Some(interval) => schedule(admin, parsed, interval, format).await,
+        Some(interval) => {
+            schedule(
+                &crate::connect::admin_client(parsed, "kalda-backup")?,
+                parsed,
+                interval,
+                format,
+            )
+            .await
+        }
         None => save(admin, parsed, format).await,
     })
 }
@@ -269,7 +280,8 @@ async fn verify(repository: &Repository, parsed: &Parsed, format: Format) -> Out
     if it.problems.is_empty() { Ok(()) } else { Err(Failure::Reported(Blame::Refused)) }
 }
 
-async fn schedule(admin: &Admin, parsed: &Parsed, interval: &str, format: Format) -> Outcome {
+async fn schedule(client: &Client, parsed: &Parsed, interval: &str, format: Format) -> Outcome {
+    let admin = &client.admin();
     let is_on = interval != "off";
     let interval_ms = duration_ms(interval);
     if is_on {
@@ -301,18 +313,11 @@ async fn schedule(admin: &Admin, parsed: &Parsed, interval: &str, format: Format
     if is_on {
         ensure_allowed(admin, &settings, Granting::Write, &|note| complain!("{note}")).await?;
     }
-    let brokers = ConfigResource { kind: ResourceType::Broker, name: String::new() };
     let patterns = [("backup.topics", "topic"), ("backup.topics.exclude", "exclude")]
         .map(|(name, option)| (name, pattern(parsed, option)));
-    let changes = settings.into_iter().chain(patterns).map(|(name, value)| {
-        let value = value.filter(|_| is_on);
-        ConfigChange {
-            name: name.to_owned(),
-            op: if value.is_some() { AlterOp::Set } else { AlterOp::Delete },
-            value,
-        }
-    });
-    admin.alter_configs(&brokers, &changes.collect::<Vec<_>>()).await?;
+    let values =
+        settings.into_iter().chain(patterns).map(|(name, value)| (name, value.filter(|_| is_on)));
+    Actor::of(client).run(Alter::chosen(Owner::Broker(String::new()), values)).await?;
     // A missing file or right shows at once. A large backup goes on after the tool has ended.
     let awaited = if is_on { Awaited::FirstResult } else { Awaited::Settings };
     tokio::time::timeout(SCHEDULE_WAIT, schedule::wait(admin, awaited)).await.unwrap_or(Ok(()))?;

@@ -1,6 +1,8 @@
 //! `balance`, which Kafka does not have: shows the plan of the balancer and its effect, and sets its mode.
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
+use kalda_operations::Actor;
+use kalda_operations::settings::{Alter, Owner};
 use serde_json::Value;
 
 use super::args::{formats, option};
@@ -24,21 +26,20 @@ const SHOWN_MAX: usize = 30;
 fn run(request: &Request) -> Outcome {
     let parsed = &request.parsed;
     let (format, mode) = (Format::of(parsed)?, parsed.value("mode")?);
-    let admin = admin_client(parsed, "adminclient-1")?.admin();
+    let client = admin_client(parsed, "adminclient-1")?;
     block_on(async {
-        let mut status: Value =
-            serde_json::from_str(&admin.describe_balance().await?).map_err(|_| {
+        let mut status: Value = serde_json::from_str(&client.admin().describe_balance().await?)
+            .map_err(|_| {
                 let text = "The active controller has no balancer: it runs Apache Kafka";
                 Failure::Message(text.to_owned())
             })?;
         if let Some(mode) = mode {
-            let brokers = ConfigResource { kind: ResourceType::Broker, name: String::new() };
-            let change = ConfigChange {
-                name: "balance".to_owned(),
-                value: Some(mode.to_owned()),
-                op: AlterOp::Set,
-            };
-            admin.alter_configs(&brokers, &[change]).await?;
+            Actor::of(&client)
+                .run(Alter::chosen(
+                    Owner::Broker(String::new()),
+                    [("balance", Some(mode.to_owned()))],
+                ))
+                .await?;
             status["mode"] = mode.into();
         }
         match format {

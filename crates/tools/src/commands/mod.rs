@@ -31,7 +31,6 @@ pub mod secure;
 #[path = "secure_left_out.rs"]
 pub mod secure;
 mod settings;
-mod shortening;
 mod store;
 mod top;
 mod topic;
@@ -50,6 +49,7 @@ use crate::failure::{Failure, Outcome};
 use crate::options::KAFKA_VERSION;
 use crate::output::print_line;
 use request::Request;
+pub(crate) use topic::send_back;
 use tree::Command;
 
 /// Reads `log.dirs` from the configuration file of a node. The binary passes it, because only the

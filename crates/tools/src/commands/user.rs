@@ -3,11 +3,11 @@
 use kalda_client::admin::{Operation, QuotaMatch, QuotaPart, Quotas, ResourceKind};
 use kalda_client::{Admin, ErrorCode};
 use kalda_model::CollectTree as _;
-use kalda_operations::users::{check_new, check_removal, set_password};
+use kalda_operations::access::SetPassword;
 use kalda_security::Principal;
 use serde_json::json;
 
-use super::args::{dry_run, json, operand, option, yes};
+use super::args::{dry_run, flag, json, operand, option, yes};
 use super::users;
 use super::{Command, Request};
 use crate::failure::{Failure, Outcome};
@@ -19,7 +19,7 @@ pub(super) fn command() -> Command {
         Command::of_cluster(
             "create",
             "Creates a user with a password for SCRAM, and gives it a role.",
-            create,
+            users::add,
         )
         .notes("Roles need an authorizer, such as that of `kalda start --secure`.")
         .example("user create alice --role writer --prefix orders")
@@ -51,26 +51,17 @@ pub(super) fn command() -> Command {
         Command::of_cluster(
             "delete",
             "Deletes the password, ACLs and quotas of a user, and closes its connections.",
-            delete,
+            |request| users::remove(request, users::Asking::Person),
         )
         .example("user delete alice")
-        .args([operand("USER"), dry_run(), yes(), json()]),
+        .args([
+            operand("USER"),
+            flag("password-only", "Keep its ACLs and quotas."),
+            dry_run(),
+            yes(),
+            json(),
+        ]),
     ])
-}
-
-fn create(request: &Request) -> Outcome {
-    if request.parsed.has("role") {
-        request.require_authorizer()?;
-    }
-    request.connected(async |client| {
-        if request.is_dry_run() {
-            check_right(request, &client.admin()).await?;
-            users::wanted(request.name(), &request.parsed)?;
-            check_new(&client.admin(), request.name()).await?;
-        }
-        Ok(())
-    })?;
-    if request.is_dry_run() { report(request, ["Created", "create"]) } else { users::add(request) }
 }
 
 fn list(request: &Request) -> Outcome {
@@ -126,42 +117,5 @@ fn alter(request: &Request) -> Outcome {
     }
     let (name, file) = (request.name(), request.parsed.value("password-file")?);
     let password = users::password_in(file.unwrap_or_default()).map_err(Failure::Message)?;
-    request.connected(async |client| {
-        let admin = client.admin();
-        check_right(request, &admin).await?;
-        let all = kalda_operations::users::list(&admin, &[]).await?;
-        if all.iter().all(|it| it.name != name) {
-            return Err(super::request::unknown("user", name, all.iter().map(|it| &*it.name)));
-        }
-        if !request.is_dry_run() {
-            set_password(&admin, name, &password).await?;
-        }
-        Ok(())
-    })?;
-    report(request, ["Changed the password of", "change the password of"])
-}
-
-fn delete(request: &Request) -> Outcome {
-    request.confirm(&format!("Delete the user {} with its ACLs and quotas", request.name()))?;
-    request.connected(async |client| {
-        if request.is_dry_run() {
-            check_right(request, &client.admin()).await?;
-            let own = users::own_user(&request.parsed)?;
-            check_removal(&client.admin(), request.name(), own.as_deref()).await?;
-        }
-        Ok(())
-    })?;
-    if request.is_dry_run() {
-        report(request, ["Deleted", "delete"])
-    } else {
-        users::remove(request)
-    }
-}
-
-fn report(request: &Request, verbs: [&str; 2]) -> Outcome {
-    request.report(verbs, &format!("user {}", request.name()), json!({ "name": request.name() }))
-}
-
-async fn check_right(request: &Request, admin: &Admin) -> Outcome {
-    request.check_right(admin, Operation::Alter, (ResourceKind::Cluster, "")).await
+    request.operate(SetPassword { name: name.to_owned(), password, mechanisms: Vec::new() })
 }

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Arg;
 use kalda_client::{Admin, Error, Properties};
 use kalda_env::{OsRng, Rng as _};
+use kalda_operations::access::{AddUser, DeleteUser, Grant};
 use kalda_operations::dialects;
 use kalda_operations::users::{self, Role};
 use kalda_security::jaas::JaasConfig;
@@ -32,9 +33,13 @@ pub(super) fn command() -> Command {
             .args([operand("USER")])
             .args(account())
             .args(formats()),
-        Command::of_cluster("remove", "Removes the password, ACLs and quotas of a user.", remove)
-            .args([operand("USER")])
-            .args(formats()),
+        Command::of_cluster(
+            "remove",
+            "Removes the password, ACLs and quotas of a user.",
+            |request| remove(request, Asking::Nobody),
+        )
+        .args([operand("USER")])
+        .args(formats()),
     ])
 }
 
@@ -59,12 +64,31 @@ pub(super) fn role() -> [Arg; 2] {
     ]
 }
 
-pub(super) fn remove(request: &Request) -> Outcome {
-    let (name, own) = (request.name(), own_user(&request.parsed)?);
-    let report =
-        with_admin(request, async |admin| users::remove(admin, name, own.as_deref()).await)?;
-    let data = serde_json::json!({ "name": name, "report": report });
-    crate::report::print(Format::of(&request.parsed)?, &report.join("\n"), &data)
+/// Who is asked before a user is removed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Asking {
+    Person,
+    Nobody,
+}
+
+pub(super) fn remove(request: &Request, asking: Asking) -> Outcome {
+    let (name, is_password_only) = (request.name(), request.parsed.has("password-only"));
+    request.connected(async |client| {
+        let actor = request.actor(client)?;
+        let plan =
+            actor.plan(DeleteUser { name: name.to_owned(), is_password_only }.into()).await?;
+        if request.is_dry_run() || is_password_only {
+            return request.carry_out(&actor, plan).await;
+        }
+        let done = if asking == Asking::Person {
+            request.apply(&actor, plan).await?
+        } else {
+            actor.apply_at_once(plan).await?
+        };
+        done.failure.map_or(Ok(()), Err)?;
+        let data = serde_json::json!({ "name": name, "report": done.notes });
+        crate::report::print(Format::of(&request.parsed)?, &done.notes.join("\n"), &data)
+    })
 }
 
 fn with_admin<T>(
@@ -116,7 +140,18 @@ pub(crate) fn wanted(
 pub(super) fn add(request: &Request) -> Outcome {
     let (name, parsed) = (request.name(), &request.parsed);
     let ((acls, password), format) = (wanted(name, parsed)?, Format::of(parsed)?);
-    with_admin(request, async |admin| users::add(admin, name, &password, &acls).await)?;
+    let prefix = parsed.value("prefix")?.map(str::to_owned);
+    let grant = parsed.value("role")?.map(|role| Grant {
+        user: name.to_owned(),
+        role: role.to_owned(),
+        prefix,
+        ..Grant::default()
+    });
+    let operation = AddUser { name: name.to_owned(), password: password.clone(), grant };
+    if request.is_dry_run() {
+        return request.operate(operation);
+    }
+    request.connected(async |client| Ok(request.actor(client)?.run(operation).await?))?;
     let shown = (!parsed.has("password-file")).then_some(password);
     if let Format::Data(encoding) = format {
         return encoding.print(&serde_json::json!({ "name": name, "password": shown }));

@@ -1,8 +1,6 @@
 //! `share-groups`: lists, describes and deletes share groups, and changes where they start, as
 //! `kafka-share-groups` does (KIP-932).
 
-pub(crate) mod redrive;
-
 use std::collections::BTreeMap;
 use std::io::Write;
 
@@ -106,6 +104,9 @@ pub fn run(call: &Call) -> Outcome {
     }
     if parsed.has("redrive") {
         GRAMMAR.require(&parsed, &["topic"])?;
+        if parsed.has("group") {
+            return Err(GRAMMAR.usage("--redrive sends the dead letters of all groups in --topic, so it takes no --group."));
+        }
         if parsed.has("dry-run") {
             return Err(GRAMMAR.usage(
                 "--redrive has no --dry-run. To see the dead letters, consume their topic.",
@@ -123,8 +124,12 @@ pub fn run(call: &Call) -> Outcome {
     let mut output = stdout();
     let acted = block_on(async {
         if parsed.has("redrive") {
-            return redrive::run(&parsed, properties, parsed.value("topic")?.unwrap_or_default())
-                .await;
+            return crate::commands::send_back(
+                &parsed,
+                properties,
+                parsed.value("topic")?.unwrap_or_default(),
+            )
+            .await;
         }
         act(&parsed, &client(&parsed, properties, "adminclient-1")?.admin(), &mut output).await
     });

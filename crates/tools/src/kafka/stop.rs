@@ -45,6 +45,14 @@ struct Running {
     properties: Properties,
 }
 
+/// The file names under which a node may run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Program {
+    Kalda,
+    /// The lock in its directory shows that it is a node.
+    Any,
+}
+
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
     let parsed = if call.args.is_empty() {
@@ -54,11 +62,12 @@ pub fn run(call: &Call) -> Outcome {
         parsed
     };
     let (role, node_id) = (parsed.value("process-role")?, parsed.number::<i32>("node-id")?);
-    let mut chosen = running();
-    chosen.retain(|it| is_selected(&it.properties, role, node_id));
     // Kafka's script ignores other words. But a user who names a directory does not mean all nodes.
     let word = call.args.first().map(String::as_str).filter(|it| Path::new(it).is_dir());
-    if let Some(dir) = parsed.value("dir")?.or(word) {
+    let dir = parsed.value("dir")?.or(word);
+    let mut chosen = running(if dir.is_some() { Program::Any } else { Program::Kalda });
+    chosen.retain(|it| is_selected(&it.properties, role, node_id));
+    if let Some(dir) = dir {
         let dir = fs::canonicalize(dir).map_err(|error| crate::input::unreadable(dir, &error))?;
         chosen.retain(|it| has_lock_in(it.pid, &dir));
     }
@@ -122,11 +131,11 @@ fn is_zombie(pid: i32) -> bool {
 
 /// The process ids of the running nodes that this user can see.
 pub(crate) fn running_pids() -> Vec<i32> {
-    running().into_iter().map(|process| process.pid).collect()
+    running(Program::Kalda).into_iter().map(|process| process.pid).collect()
 }
 
 /// The running nodes that this user can see.
-fn running() -> Vec<Running> {
+fn running(program: Program) -> Vec<Running> {
     let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
     let pids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     let own = std::process::id().cast_signed();
@@ -137,7 +146,7 @@ fn running() -> Vec<Running> {
                 .split(|byte| *byte == 0)
                 .map(|word| String::from_utf8_lossy(word).into_owned())
                 .collect();
-            let args = start_args(&words)?;
+            let args = start_args(&words, program)?;
             let directory = fs::read_link(format!("/proc/{pid}/cwd")).unwrap_or_default();
             Some(Running { pid, properties: settings(args, &directory) })
         })
@@ -146,11 +155,13 @@ fn running() -> Vec<Running> {
 
 /// The arguments after `kalda start` or a link's name. `None` for other processes, and for the
 /// parent process of `--nodes`.
-fn start_args(words: &[String]) -> Option<&[String]> {
+fn start_args(words: &[String], wanted: Program) -> Option<&[String]> {
     let (program, args) = words.split_first()?;
     let args = match program.rsplit('/').next()? {
-        "kalda" => args.split_first().filter(|(tool, _)| *tool == "start").map(|(_, rest)| rest),
         "kafka-server-start" | "kafka-server-start.sh" => Some(args),
+        name if name == "kalda" || wanted == Program::Any => {
+            args.split_first().filter(|(tool, _)| *tool == "start").map(|(_, rest)| rest)
+        }
         _ => None,
     };
     args.filter(|args| !args.iter().any(|arg| name_of(arg) == Some("nodes")))
@@ -200,12 +211,15 @@ mod tests {
 
     #[test]
     fn only_start_commands_count_as_nodes() {
-        assert!(start_args(&words("/usr/bin/kalda start")).is_some());
-        assert!(start_args(&words("bin/kafka-server-start.sh server.properties")).is_some());
-        assert!(start_args(&words("kalda stop")).is_none());
-        assert!(start_args(&words("kalda start --nodes 3")).is_none());
-        assert!(start_args(&words("grep kalda start")).is_none());
-        assert!(start_args(&words("kalda")).is_none());
+        assert!(start_args(&words("/usr/bin/kalda start"), Program::Kalda).is_some());
+        assert!(
+            start_args(&words("bin/kafka-server-start.sh server.properties"), Program::Kalda)
+                .is_some()
+        );
+        assert!(start_args(&words("kalda stop"), Program::Kalda).is_none());
+        assert!(start_args(&words("kalda start --nodes 3"), Program::Kalda).is_none());
+        assert!(start_args(&words("grep kalda start"), Program::Kalda).is_none());
+        assert!(start_args(&words("kalda"), Program::Kalda).is_none());
     }
 
     #[test]

@@ -11,6 +11,8 @@ mod table;
 
 use std::collections::BTreeMap;
 
+pub use kalda_operations::names::nearest;
+
 use crate::call::Call;
 use crate::failure::{Failure, Outcome};
 use crate::output::complain;
@@ -311,14 +313,6 @@ fn without_zookeeper(call: &Call) -> String {
     };
     let (name, rest) = (&call.name, rest.join(" "));
     format!("--zookeeper was removed in Kafka 4.0. Try: {name}{server} {rest}")
-}
-
-/// The candidate that is most similar to a mistyped word.
-pub fn nearest<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let distances = candidates.map(|name| (strsim::damerau_levenshtein(word, name), name));
-    let (distance, name) = distances.min()?;
-    let is_part = name.starts_with(word) && word.len() >= 3;
-    (distance <= 2.max(word.len() / 4) || is_part).then_some(name)
 }
 
 impl Parsed {

@@ -52,6 +52,7 @@ impl Harness {
 
     fn ask<R: ShardRequest<ShareStateShard>>(&mut self, request: R) -> R::Response {
         let caller = Caller {
+            connected_ms: Default::default(),
             user: "u".into(),
             client_id: String::new(),
             client_host: String::new(),

@@ -34,6 +34,8 @@ struct Rules {
     name_hosts: bool,
     /// The topic that each staging topic of a shrink is a copy of.
     originals: Arc<BTreeMap<String, String>>,
+    /// The source of each view.
+    sources: Arc<BTreeMap<String, String>>,
 }
 
 impl Rules {
@@ -51,7 +53,22 @@ impl Rules {
         let shows = kind == ResourceKind::Topic
             && matches!(operation, Operation::Read | Operation::Describe);
         let original = self.originals.get(name).filter(|_| shows).map(|original| of(original));
-        original.filter(|verdict| !verdict.is_allowed).unwrap_or_else(|| of(name))
+        let verdict = original.filter(|verdict| !verdict.is_allowed).unwrap_or_else(|| of(name));
+        let Some(source) = self
+            .sources
+            .get(name)
+            .filter(|_| shows && operation == Operation::Read && verdict.is_allowed)
+        else {
+            return verdict;
+        };
+        // A denial on the source makes an exception from a wide grant. A view does not lift it, unless a grant is for the view alone.
+        let is_for_view = matches!(verdict.rule, Rule::Acl(grant) if !grant.matches_name(source));
+        let of_source = of(source);
+        if !is_for_view && !of_source.is_allowed && matches!(of_source.rule, Rule::Acl(_)) {
+            of_source
+        } else {
+            verdict
+        }
     }
 }
 
@@ -109,10 +126,15 @@ impl AccessControl {
         let super_users = parse_super_users(value(SUPER_USERS).unwrap_or_default());
         let mut super_users = super_users.map_err(|error| format!("{SUPER_USERS}: {error}"))?;
         super_users.push(Principal::node_itself());
+        let is_open = value(OPEN)
+            .map(|value| value.trim().to_ascii_lowercase())
+            .filter(|value| !value.is_empty());
+        let is_open = is_open.map(|value| {
+            value.parse().map_err(|_| format!("{OPEN} is true or false, not `{value}`"))
+        });
         let authorizer = Authorizer {
             super_users: super_users.into(),
-            allow_everyone_if_no_acl_found: value(OPEN)
-                .is_some_and(|value| value.eq_ignore_ascii_case("true")),
+            allow_everyone_if_no_acl_found: is_open.transpose()?.unwrap_or(false),
             ..Authorizer::default()
         };
         let rules = Rules {
@@ -120,6 +142,7 @@ impl AccessControl {
             authorizer: Arc::new(authorizer),
             name_hosts: false,
             originals: Arc::default(),
+            sources: Arc::default(),
         };
         Ok(Self { authorizer: Some(RwLock::new(rules)), audit })
     }
@@ -128,8 +151,13 @@ impl AccessControl {
     pub(crate) fn update(&self, before: &Image, after: &Image) {
         let Some(rules) = &self.authorizer else { return };
         let originals = Arc::new(shrink::originals(after));
-        let Rules { version, authorizer, originals: known, .. } = rules.read().clone();
-        if before.shares_security_with(after) && known == originals {
+        let views = after
+            .topics_with(kalda_metadata::VIEW_SOURCE)
+            .map(|(view, source)| (view.name.to_string(), source.to_owned()));
+        let sources = Arc::new(BTreeMap::from_iter(views));
+        let Rules { version, authorizer, originals: known, sources: known_sources, .. } =
+            rules.read().clone();
+        if before.shares_security_with(after) && known == originals && known_sources == sources {
             return;
         }
         let mut new = Authorizer::clone(&authorizer);
@@ -146,8 +174,13 @@ impl AccessControl {
             }
         }
         let name_hosts = after.acls().any(|acl| acl.host != "*");
-        *rules.write() =
-            Rules { version: version + 1, authorizer: Arc::new(new), name_hosts, originals };
+        *rules.write() = Rules {
+            version: version + 1,
+            authorizer: Arc::new(new),
+            name_hosts,
+            originals,
+            sources,
+        };
     }
 
     /// The entries that a filter finds.
@@ -391,4 +424,29 @@ impl Access<'_> {
 enum Audit {
     All,
     Successes,
+}
+
+impl AccessControl {
+    /// A principal that an ACL denies the records of `original`, and that could read a copy of them in the topic `copy`.
+    pub(crate) fn new_reader(&self, original: &str, copy: &str) -> Option<Principal> {
+        let authorizer = Arc::clone(&self.authorizer.as_ref()?.read().authorizer);
+        let filter = AclFilter {
+            resource: Some(ResourceKind::Topic),
+            name: Some(original.to_owned()),
+            pattern: kalda_security::PatternFilter::Match,
+            permission: Some(kalda_security::Permission::Deny),
+            ..AclFilter::ANY
+        };
+        let denials = authorizer.acls.find(&filter).map(|(_, acl)| acl);
+        let host = std::net::Ipv4Addr::UNSPECIFIED.into();
+        let reads_copy = |principal: &&Principal| {
+            authorizer
+                .authorize(*principal, host, Operation::Read, ResourceKind::Topic, copy)
+                .is_allowed
+        };
+        let denials = denials.filter(|acl| {
+            matches!(acl.operation, Operation::Read | Operation::All) && !acl.matches_name(copy)
+        });
+        denials.map(|acl| &acl.principal).find(reads_copy).cloned()
+    }
 }

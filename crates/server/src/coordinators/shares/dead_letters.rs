@@ -99,10 +99,18 @@ async fn write(
     };
     check(&coordinators.node, image, name)?;
     let index = partition.key().partition % i32::try_from(topic.partitions.len()).unwrap_or(1);
+    let reader = coordinators
+        .cluster
+        .access_control
+        .new_reader(&partition.hosted().topic, name)
+        .filter(|_| rules.copies_dead_letters);
+    let withheld =
+        reader.map(|reader| format!("an ACL denies {reader} its topic, and none denies it {name}"));
     // One record that the topic refuses fails its whole batch. So halves are tried, down to one record.
     let mut parts = vec![letters];
     while let Some(letters) = parts.pop() {
-        let records = batch(&coordinators.replicas, partition, rules, &letters, None).await?;
+        let records =
+            batch(&coordinators.replicas, partition, rules, &letters, withheld.as_deref()).await?;
         let halves = DeadLetters::halves(&letters);
         let outcome = match halves.is_some() && records.len() > BATCH_BYTES_MAX {
             true => Err(Refusal::Record("the batch is too large".to_owned())),

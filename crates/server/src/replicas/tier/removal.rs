@@ -157,7 +157,7 @@ impl Tier {
                 Err(error) => return Some(error.to_string()),
             };
             let catalog = metadata.catalog.lock();
-            let is_gone = |key: PartitionKey| image.topics.by_id(key.0).is_none();
+            let is_gone = |key: PartitionKey| image.is_gone(key.0);
             if catalog.partitions().any(|key| catalog.of(key).topic == name && is_gone(key)) {
                 self.due.notify_one();
                 return Some(

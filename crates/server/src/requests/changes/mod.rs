@@ -1,6 +1,7 @@
 //! The history of changes on a broker: returns it, and adds the changes that the controller does not see.
 
 pub(super) mod offsets;
+mod undo;
 
 use std::time::Duration;
 
@@ -23,12 +24,15 @@ const NOTE_WAIT: Duration = Duration::from_secs(2);
 
 pub(super) fn history(node: &Node) -> History {
     let image = node.image();
-    let notes = image.configs.of(&Notes::General.resource()).into_iter();
     let mut stored = Vec::from_iter(
-        notes.flat_map(|all| Kind::ALL.into_iter().flat_map(|kind| kind.stored(all))),
+        Kind::ALL.into_iter().flat_map(|kind| kind.stored(image.notes(Notes::General))),
     );
     stored.sort_unstable();
-    let entries = stored.into_iter().filter_map(|(_, text)| Entry::parse(text)).collect();
+    let mut entries = Vec::from_iter(stored.into_iter().filter_map(|(_, text)| Entry::parse(text)));
+    for at in 0..entries.len() {
+        let (earlier, later) = entries.split_at_mut(at + 1);
+        undo::review(&mut earlier[at].change, later, &image);
+    }
     History { entries, is_recorded: is_recorded(node) }
 }
 

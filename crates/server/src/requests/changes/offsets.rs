@@ -72,7 +72,8 @@ pub(crate) async fn note_move(
                 Some(None) => "(none)".to_owned(),
                 None => "(unknown)".to_owned(),
             };
-            let undo = before.flatten().and_then(|offset| seek(group, (name, index), offset, None));
+            let undo =
+                before.flatten().and_then(|offset| seek(cx, group, (name, index), offset, None));
             moves.push(Place { text: format!("{name}-{index} {shown} -> {new}"), undo });
         }
     }
@@ -84,7 +85,7 @@ pub(crate) async fn note_deleted_group(cx: &RequestContext, group: &str, old: Of
     let what = format!("deleted the group {group}");
     match old.is_empty() {
         true => note_text(cx, &what).await,
-        false => note_places(cx, &what, lost(group, &old)).await,
+        false => note_places(cx, &what, lost(cx, group, &old)).await,
     }
 }
 
@@ -100,25 +101,28 @@ pub(crate) async fn note_deleted_offsets(
         return note_deletion(cx, group, places).await;
     };
     old.retain(|place, _| deleted.contains(place));
-    note_places(cx, &format!("deleted offsets of the group {group}"), lost(group, &old)).await;
+    note_places(cx, &format!("deleted offsets of the group {group}"), lost(cx, group, &old)).await;
 }
 
 /// A group without offsets may be gone, so the commands create it.
-fn lost(group: &str, old: &Offsets) -> Vec<Place> {
+fn lost(cx: &RequestContext, group: &str, old: &Offsets) -> Vec<Place> {
     let place = |((topic, index), offset): (&(String, i32), &i64)| Place {
         text: format!("{topic}-{index} {offset}"),
-        undo: seek(group, (topic, *index), *offset, Some("--new")),
+        undo: seek(cx, group, (topic, *index), *offset, Some("--new")),
     };
     old.iter().map(place).collect()
 }
 
 fn seek(
+    cx: &RequestContext,
     group: &str,
     (topic, index): (&str, i32),
     offset: i64,
     flag: Option<&str>,
 ) -> Option<Command> {
-    let options = [format!("--topic={topic}:{index}"), format!("--to={offset}")];
+    let id = cx.broker.node.image().topics.by_name(topic)?.id;
+    let options =
+        [format!("--topic={topic}:{index}"), format!("--to={offset}"), format!("--id={id}")];
     let options = flag.map(str::to_owned).into_iter().chain(options);
     (offset >= 0).then(|| command("group seek", &[group], options))
 }

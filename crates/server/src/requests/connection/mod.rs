@@ -55,6 +55,7 @@ pub(crate) struct Peer {
     pub(crate) remote: SocketAddr,
     /// The address that the client connected to.
     pub(crate) local: SocketAddr,
+    pub(crate) connected_ms: MonotonicMs,
     /// The index of the listener.
     pub(crate) listener: usize,
     /// When the client last sent or received something, on the monotonic clock.
@@ -95,6 +96,7 @@ impl Peer {
             remote,
             local,
             listener,
+            connected_ms: now_ms,
             active_ms: AtomicI64::new(now_ms.0),
             mid_frame: AtomicBool::new(false),
             served: AtomicBool::new(false),

@@ -10,6 +10,7 @@ pub(crate) fn caller(cx: &RequestContext) -> Caller {
         user: std::sync::Arc::clone(&cx.caller.principal.name),
         client_id: cx.caller.client_id.as_deref().unwrap_or_default().to_owned(),
         client_host: format!("/{}", cx.caller.address),
+        connected_ms: cx.peer.connected_ms,
         api_version: cx.version,
         topics: None,
     }

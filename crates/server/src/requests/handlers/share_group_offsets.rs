@@ -78,6 +78,16 @@ async fn topics_of(cx: &RequestContext, group: &str) -> Result<ShareTopics, Erro
         .flatten()
 }
 
+/// How many topics of a group its offsets leave out, because the client may not describe them.
+pub(crate) async fn hidden_topics(cx: &RequestContext, group: &str) -> Result<String, ErrorCode> {
+    let (known, image) = (topics_of(cx, group).await?.topics, cx.broker.node.image());
+    let existing = known.iter().filter_map(|topic| image.topics.by_id(topic.id));
+    Ok(existing
+        .filter(|topic| !cx.broker.cluster.access_control.shows_topic(&cx.caller, &topic.name))
+        .count()
+        .to_string())
+}
+
 async fn describe(
     cx: &RequestContext,
     group: DescribeShareGroupOffsetsRequestGroup,

@@ -1,17 +1,23 @@
 //! Places and closes the orders of erasures. The broker adds the client's principal,
 //! and changes the topic's setting in its own name.
 
+use std::collections::BTreeSet;
+
+use kalda_extensions::calls::erase::LetterTopic;
 use kalda_extensions::calls::erase::{Query, Reply};
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::state::erasure::Order;
 use kalda_extensions::state::ledger::{Mirrors, WITHDRAWAL};
 use kalda_metadata::Notes;
+use kalda_metadata::{ConfigMap, Level, VIEW_SOURCE};
 use kalda_metadata::{ConfigResource, Image};
+use kalda_model::{TopicId, Tree as _};
 use kalda_protocol::ErrorCode;
 use serde_json::json;
 
 use crate::cluster::notes::Change;
 use crate::config::settings::InternalTopic;
+use crate::coordinators::shares::dead_letters::dead_letter_prefix;
 use crate::replicas::keys::orders_of;
 use crate::requests::broker::Broker;
 use crate::requests::dispatch::RequestContext;
@@ -37,6 +43,7 @@ async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply
     }
     let refusal = match query {
         Query::List => None,
+        Query::Letters => return Ok(Reply::Letters(letter_topics(cx, &image))),
         Query::Status { id, are_backups_due } => {
             if are_backups_due && has(&image, topic, id) {
                 broker.backups.erasures.request(topic, id);
@@ -48,6 +55,14 @@ async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply
             let mut order = Order::parse(&text).ok_or(ErrorCode::InvalidRequest)?;
             if order.bounds.keys().any(|index| !known.partitions.contains_key(index)) {
                 return Err(ErrorCode::UnknownTopicOrPartition);
+            }
+            // Such a controller would purge the deleted topics, and such a broker would remove their logs.
+            if let Some(id) = image.node_below(Level::RELEASE_0_3, broker.node.id)
+                && image.kept_named(topic).next().is_some()
+            {
+                return Ok(Reply::Refused(format!(
+                    "node {id} runs an earlier release, and would destroy the deleted topic {topic}. Upgrade it, or purge that topic"
+                )));
             }
             order.by = cx.caller.principal.to_string();
             order.time_ms = broker.node.clock.wall_ms().0;
@@ -77,6 +92,46 @@ async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply
     };
     let orders = orders_of(&broker.node.image(), topic);
     Ok(refusal.map_or(Reply::Orders(orders.iter().map(Order::to_string).collect()), Reply::Refused))
+}
+
+/// A topic keeps its letters when it no longer takes any, so each one with a name or a setting for them counts.
+fn letter_topics(cx: &RequestContext, image: &Image) -> Vec<LetterTopic> {
+    let prefix = dead_letter_prefix(&cx.broker.node, image);
+    let named = BTreeSet::of(
+        image
+            .configs
+            .iter()
+            .filter_map(|(_, settings)| settings.get("errors.deadletterqueue.topic.name"))
+            .map(String::as_str),
+    );
+    let may_have_letters = |name: &str, settings: Option<&ConfigMap>| {
+        let has = |setting| settings.is_some_and(|settings| settings.contains_key(setting));
+        !has(VIEW_SOURCE)
+            && (has("errors.deadletterqueue.group.enable")
+                || named.contains(name)
+                || !prefix.is_empty() && name.starts_with(&prefix))
+    };
+    let shown = |name: &str, is_deleted| {
+        let is_shown = cx.broker.cluster.access_control.shows_topic(&cx.caller, name);
+        LetterTopic { name: is_shown.then(|| name.to_owned()), is_deleted }
+    };
+    let mut all = Vec::new();
+    for topic in image.topics.iter() {
+        let settings = image.configs.of(&ConfigResource::topic(&topic.name));
+        all.extend(
+            may_have_letters(&topic.name, settings.map(|settings| &**settings))
+                .then(|| shown(&topic.name, false)),
+        );
+    }
+    for (id, head) in
+        image.kept_from(TopicId::ZERO).filter_map(|id| Some((id, image.deletion(id)?)))
+    {
+        all.extend(
+            may_have_letters(&head.name, Some(&image.deleted_settings(id)))
+                .then(|| shown(&head.name, true)),
+        );
+    }
+    all
 }
 
 fn has(image: &Image, topic: &str, id: u64) -> bool {

@@ -62,7 +62,8 @@ impl Leftovers<'_> {
             name_of(path)
                 .is_some_and(|it| self.is_topic(path, it.0) || it.0.starts_with(STAGING_PREFIX))
         };
-        for path in found.deleted.iter().filter(is_copy) {
+        // The logs of a deleted topic stay, and the erasure applies to them if the topic comes back.
+        for path in self.replicas.kept.without_own(found.deleted).iter().filter(is_copy) {
             directory.storage.remove_deleted(path)?;
         }
         let mut set_aside: Vec<PathBuf> = found.set_aside;

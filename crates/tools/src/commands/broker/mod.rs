@@ -5,19 +5,19 @@
 //! The commands report their progress. They can be interrupted and repeated, because each run plans
 //! the remaining work from the current state of the cluster.
 
-mod drain;
 mod list;
-mod plan;
 
 use kalda_client::admin::{ConfigResource, ResourceType};
 use kalda_model::BrokerId;
+use kalda_operations::drain::Work;
+use kalda_operations::settings::Owner;
 
 use super::args::{dry_run, flag, json, number, operand, yes};
-use super::cluster_file::check::check_broker_names;
 use super::{Command, Request, settings};
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
 use crate::options::{Format, Parsed};
+use crate::output::{complain, print_line};
 
 pub(super) fn command() -> Command {
     let id = || operand("id").value_parser(clap::value_parser!(i32).range(0..));
@@ -56,20 +56,20 @@ pub(super) fn command() -> Command {
         Command::of_cluster(
             "drain",
             "Moves every leader away from a broker, and keeps them away.",
-            |it| block_on(work(&it.parsed)?.drain()),
+            |it| work(&it.parsed, async |work| work.drain().await),
         )
         .example("broker drain 2")
         .args(moving()),
         Command::of_cluster(
             "undrain",
             "Gives a broker its leaders back, or takes a decommissioned broker back.",
-            |it| block_on(work(&it.parsed)?.undrain()),
+            |it| work(&it.parsed, async |work| work.undrain().await),
         )
         .args(moving()),
         Command::of_cluster(
             "decommission",
             "Moves every replica away from a broker, and ends its registration.",
-            |it| block_on(work(&it.parsed)?.decommission()),
+            |it| work(&it.parsed, async |work| work.decommission().await),
         )
         .args(moving())
         .args([number(
@@ -101,29 +101,13 @@ fn describe(request: &Request) -> Outcome {
 }
 
 fn alter(request: &Request) -> Outcome {
-    let (id, changes) = (request.parsed.number("id")?.map(BrokerId), settings::changes(request)?);
-    let owner = id.map_or("brokers".to_owned(), |id| format!("broker {id}"));
-    request.connected(async |client| {
-        let admin = client.admin();
-        let running = admin
-            .nodes()
-            .await?
-            .into_iter()
-            .map(|it| it.id)
-            .find(|it| id.is_none_or(|id| id == *it));
-        let absent = || {
-            Failure::Message(format!(
-                "The {owner} does not run. `kalda broker list` shows the brokers."
-            ))
-        };
-        let set = changes.iter().filter(|it| it.value.is_some()).map(|it| &*it.name);
-        check_broker_names(&admin, running.ok_or_else(absent)?, set).await?;
-        settings::alter(request, &admin, (&resource(request), &owner), &changes).await
-    })?;
-    settings::report(request, &owner, &changes, serde_json::json!({ "id": id.map(|it| it.0) }))
+    request.operate(settings::changes(request, Owner::Broker(request.name().to_owned()))?)
 }
 
-fn work(parsed: &Parsed) -> Outcome<drain::Work> {
+fn work(
+    parsed: &Parsed,
+    run: impl AsyncFnOnce(&Work<'_>) -> kalda_operations::Result<String>,
+) -> Outcome {
     let batch = match parsed.number::<i32>("batch")? {
         None => BATCH,
         Some(count) => usize::try_from(count).ok().filter(|count| *count > 0).ok_or_else(|| {
@@ -137,12 +121,16 @@ fn work(parsed: &Parsed) -> Outcome<drain::Work> {
         options = format!("{options} --command-config {file}");
     }
     let is_dry = parsed.has("dry-run");
-    Ok(drain::Work {
-        admin,
-        options,
-        broker: broker(parsed)?,
-        batch,
-        is_dry,
-        format: Format::of(parsed)?,
-    })
+    let (broker, format) = (broker(parsed)?, Format::of(parsed)?);
+    // Progress must not mix with JSON. A closed output shows with the result.
+    let say = &|line: &str| {
+        if format == Format::Text { drop(print_line(line)) } else { complain!("{line}") }
+    };
+    let text =
+        block_on(async { Ok(run(&Work { admin, options, broker, batch, is_dry, say }).await?) })?;
+    crate::report::print(
+        format,
+        &text,
+        &serde_json::json!({ "broker": broker.0, "dryRun": is_dry, "result": text }),
+    )
 }

@@ -5,19 +5,20 @@ use std::collections::BTreeSet;
 use std::io::IsTerminal as _;
 
 use kalda_client::Admin;
+use kalda_operations::{Actor, Error, Operation, Verdict};
 use ring::digest::{Context, SHA256};
 
 use super::current::Current;
 use super::document::unknown;
 use super::files::load;
-use super::perform::{Passwords, config_changes};
+use super::perform::Passwords;
 use super::plan::{Action, Change, Consent, DELETABLE, Plan};
 use super::state::{Password, Subject, Wanted, is_temporary};
 use super::{check, read};
 use crate::columns::visible;
 use crate::commands::args::{flag, formats, operands, option, yes};
 use crate::commands::users::{own_user, password_in};
-use crate::commands::{Command, Request, shortening};
+use crate::commands::{Command, Request};
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{Format, Parsed};
@@ -51,8 +52,8 @@ fn run(request: &Request) -> Outcome {
     let documents = load(parsed.values("file").chain(request.words.iter().map(String::as_str)))?;
     let wanted = read::read(&documents)?;
     wanted.left_out.iter().for_each(|note| complain!("{}", visible(note)));
-    let admin = admin_client(parsed, "kalda-apply")?.admin();
-    block_on(apply(&admin, &wanted, &consent, parsed))
+    let actor = request.actor(&admin_client(parsed, "kalda-apply")?)?;
+    block_on(apply(&actor, &wanted, &consent, parsed))
 }
 
 /// The words of an option that takes some of `known`, or `all`.
@@ -71,14 +72,18 @@ pub(super) fn listed(
     Ok(all)
 }
 
-async fn apply(admin: &Admin, wanted: &Wanted, consent: &Consent, parsed: &Parsed) -> Outcome {
-    let format = Format::of(parsed)?;
+async fn apply(actor: &Actor, wanted: &Wanted, consent: &Consent, parsed: &Parsed) -> Outcome {
+    let (admin, format) = (&actor.client.admin(), Format::of(parsed)?);
     let (current, plan, id) = compare(admin, wanted, consent).await?;
     if parsed.value("expect")?.is_some_and(|expected| expected != id) {
         return Err(refusal(&[STALE.to_owned()]));
     }
-    let own = own_user(parsed)?;
-    let mut problems = check::problems(&plan, &current, wanted, own.as_deref()).await?;
+    let mut problems = check::problems(&plan, &current, wanted, actor.user.as_deref()).await?;
+    let losses = if problems.is_empty() {
+        losses(actor, (&current, wanted, &plan), &mut problems).await?
+    } else {
+        Vec::new()
+    };
     // A review needs no secrets.
     let passwords = match parsed.has("dry-run") {
         true => Passwords::new(),
@@ -101,7 +106,6 @@ async fn apply(admin: &Admin, wanted: &Wanted, consent: &Consent, parsed: &Parse
         return Ok(());
     }
     if !parsed.has("yes") && !parsed.has("expect") {
-        let losses = losses(admin, &plan).await?;
         losses.iter().for_each(|loss| complain!("{}", visible(loss)));
         if !losses.is_empty() && !parsed.has("dry-run") && !std::io::stdin().is_terminal() {
             return Err(refusal(&["To accept that, add --yes or --expect.".to_owned()]));
@@ -116,10 +120,14 @@ async fn apply(admin: &Admin, wanted: &Wanted, consent: &Consent, parsed: &Parse
             return Err(refusal(&[STALE.to_owned()]));
         }
     }
-    if let Err((subject, error)) = current.perform(&plan, &passwords).await {
+    if let Err((subject, error)) = current.perform(actor, &plan, &passwords).await {
         complain!("{}", visible(&wanted.locate(subject, &error.to_string())));
         complain!("A part of the plan may be applied. --dry-run shows the rest.");
-        return Err(Failure::Reported(Blame::of(&error)));
+        return Err(Failure::Reported(if let Error::Cluster(error) = &error {
+            Blame::of(error)
+        } else {
+            Blame::Refused
+        }));
     }
     Ok(say("Applied.")?)
 }
@@ -148,17 +156,41 @@ async fn compare(
     Ok((current, plan, id))
 }
 
-/// What the new retention of topics or brokers would delete.
-async fn losses(admin: &Admin, plan: &Plan) -> Outcome<Vec<String>> {
+/// Plans the operations that can destroy records. Returns their side effects, and adds their refusals to the `problems`.
+async fn losses(
+    actor: &Actor,
+    (current, wanted, plan): (&Current, &Wanted, &Plan),
+    problems: &mut Vec<String>,
+) -> Outcome<Vec<String>> {
     let mut all = Vec::new();
-    let existing = |change: &&Change| {
-        !matches!(
-            (&change.subject, change.action),
-            (Subject::Topic(_), Action::Create | Action::Delete)
-        )
-    };
-    for (resource, changes) in plan.changes.iter().filter(existing).filter_map(config_changes) {
-        all.extend(shortening::loss(admin, &resource, &changes).await?);
+    for (change, operation) in current.operations(plan, &Passwords::new()) {
+        let can_destroy = match &operation {
+            Operation::Alter(alter) => alter.can_destroy(),
+            other => matches!(other, Operation::DeleteTopics(_)),
+        };
+        if !can_destroy {
+            continue;
+        }
+        match actor.plan(operation).await {
+            Err(Error::Cluster(error)) if error.is_retriable() => return Err(error.into()),
+            Err(error) => problems.push(wanted.locate(&change.subject, &error.to_string())),
+            Ok(planned) => {
+                problems.extend(
+                    planned
+                        .preview
+                        .missing_rights
+                        .iter()
+                        .map(|why| wanted.locate(&change.subject, why)),
+                );
+                all.extend(
+                    planned
+                        .preview
+                        .losses
+                        .into_iter()
+                        .filter(|_| planned.verdict == Verdict::NeedsConsent),
+                );
+            }
+        }
     }
     Ok(all)
 }

@@ -9,10 +9,12 @@ use kalda_client::admin::{
 use kalda_client::{Admin, Error, ErrorCode, Result};
 use kalda_extensions::settings::TOPIC_RULE;
 use kalda_model::{BrokerId, CollectTree as _};
+use kalda_operations::settings::check_broker_names;
+use kalda_operations::topics::{self, Outcomes};
 
 use super::current::{BATCH, Current};
 use super::document::unknown;
-use super::perform::{Mode, Results, config_changes, new_topic};
+use super::perform::{config_changes, new_topic};
 use super::plan::{Action, Change, Plan};
 use super::problems::PROBLEMS_MAX;
 use super::replicas::resized;
@@ -55,7 +57,11 @@ pub(super) async fn problems(
     let checker = Checker { current, wanted, own, allowed, metric_names, views, changes_rules };
     let mut problems = Vec::new();
     for batch in plan.changes.chunks(BATCH) {
-        let valid = current.try_create(batch, Mode::Check).await;
+        let valid = topics::check_together(
+            &current.admin,
+            &Vec::from_iter(batch.iter().filter_map(new_topic)),
+        )
+        .await;
         for change in batch {
             problems.extend(checker.all_problems(change, &valid).await?);
             if problems.len() >= PROBLEMS_MAX {
@@ -72,31 +78,13 @@ pub(super) async fn problems(
     Ok(problems)
 }
 
-/// Refuses unknown settings for a broker that runs. Brokers accept any name, because it could belong to a plugin.
-pub(in crate::commands) async fn check_broker_names(
-    admin: &Admin,
-    broker: BrokerId,
-    mut keys: impl Iterator<Item = &str>,
-) -> Result<()> {
-    let entries = admin
-        .describe_configs(&ConfigResource { kind: ResourceType::Broker, name: broker.to_string() })
-        .await?;
-    let known: Vec<&str> = entries.iter().map(|entry| entry.name.as_str()).collect();
-    let is_known = |key: &str| {
-        let is_of_listener = key.starts_with("listener.name.");
-        is_temporary(key)
-            || known.iter().any(|it| key == *it || (is_of_listener && key.ends_with(it)))
-    };
-    keys.find(|key| !is_known(key)).map_or(Ok(()), |key| refuse(unknown(key, &known)))
-}
-
 fn refuse(why: impl Into<String>) -> Result<()> {
     Err(Error::InvalidArgument(why.into()))
 }
 
 impl Checker<'_> {
     /// A broker names only the first invalid setting, so the change is checked again without that one.
-    async fn all_problems(&self, change: &Change, valid: &Results) -> Result<Vec<String>> {
+    async fn all_problems(&self, change: &Change, valid: &Outcomes) -> Result<Vec<String>> {
         let (mut rest, mut problems) = (change.clone(), Vec::new());
         'changes: while let Some(why) = self.problem(&rest, valid).await? {
             let problem = self.wanted.locate(&change.subject, &why);
@@ -117,7 +105,7 @@ impl Checker<'_> {
         Ok(problems)
     }
 
-    async fn problem(&self, change: &Change, valid: &Results) -> Result<Option<String>> {
+    async fn problem(&self, change: &Change, valid: &Outcomes) -> Result<Option<String>> {
         match self.check(change, valid).await {
             Ok(()) => Ok(None),
             Err(Error::Api { code: ErrorCode::PolicyViolation, message }) if self.changes_rules => {
@@ -128,7 +116,7 @@ impl Checker<'_> {
         }
     }
 
-    async fn check(&self, change: &Change, valid: &Results) -> Result<()> {
+    async fn check(&self, change: &Change, valid: &Outcomes) -> Result<()> {
         let admin = &self.current.admin;
         match (&change.subject, change.action) {
             (Subject::Topic(name), Action::Create) => {
@@ -154,10 +142,6 @@ impl Checker<'_> {
                         "its records are also those of the view {}, which stays: keep the topic in the file, or delete the view too",
                         views[0]
                     ));
-                }
-                let allowed = admin.allowed_operations(ResourceKind::Topic, name).await?;
-                if !allowed.contains(&Operation::Delete) {
-                    return refuse("this needs the right Delete on the topic");
                 }
             }
             (Subject::Broker(name), _) => {
@@ -191,7 +175,9 @@ impl Checker<'_> {
 
     /// Brokers check a view against the topics that exist now, not against those of the plan.
     async fn creation(&self, name: &str, change: &Change) -> Result<()> {
-        let checked = self.current.admin.create_topic(&new_topic(name, change), true).await;
+        let checked =
+            topics::check(&self.current.admin, &new_topic(change).expect("it is a new topic"))
+                .await;
         let Some(source) = views::source_of_new(change) else { return checked };
         let subject = Subject::Topic(source.to_owned());
         let Some(settings) = self.wanted.state.get(&subject) else { return checked };
@@ -216,7 +202,7 @@ impl Checker<'_> {
         // has accepted the name, the settings and the filter.
         let configs = [(VIEW_SOURCE.to_owned(), source.to_owned())].into();
         let bare = NewTopic { name: name.to_owned(), configs, ..NewTopic::default() };
-        match self.current.admin.create_topic(&bare, true).await {
+        match topics::check(&self.current.admin, &bare).await {
             Err(Error::Api { message: of_bare, .. }) if of_bare == *message => Ok(()),
             _ => checked,
         }

@@ -5,7 +5,7 @@ use kalda_client::{Error, ErrorCode};
 use kalda_metadata::config::topic_keys;
 
 use super::current::{BATCH, Current};
-use super::perform::Mode;
+use super::perform::new_topic;
 use super::plan::{Action, Change, Edit, Plan};
 use super::problems::PROBLEMS_MAX;
 use super::state::{DEFAULT, Subject};
@@ -15,7 +15,12 @@ use super::views;
 pub(super) async fn refused(current: &Current, plan: &Plan) -> Vec<(Subject, String)> {
     let mut refused = Vec::new();
     for batch in spelled_out(plan).chunks(BATCH) {
-        for (name, error) in current.try_create(batch, Mode::Check).await {
+        for (name, error) in kalda_operations::topics::check_together(
+            &current.admin,
+            &Vec::from_iter(batch.iter().filter_map(new_topic)),
+        )
+        .await
+        {
             if let Some(Error::Api { code: ErrorCode::PolicyViolation, message }) = error {
                 refused.push((Subject::Topic(name), format!("with the new defaults, {message}")));
             }

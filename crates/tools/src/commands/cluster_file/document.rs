@@ -6,6 +6,7 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::str::FromStr;
 
+pub(super) use kalda_operations::names::unknown_word as unknown;
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
 
 use crate::columns::visible;
@@ -251,16 +252,5 @@ impl Node {
 
     pub(super) fn entries_of(&self, key: &str) -> Outcome<&[(String, Self)]> {
         Ok(self.get(key).map(Self::entries).transpose()?.unwrap_or_default())
-    }
-}
-
-/// The error for a wrong word.
-pub(super) fn unknown(word: &str, known: &[&str]) -> String {
-    /// A longer list would hide the error.
-    const LISTED_MAX: usize = 16;
-    match nearest(word, known.iter().copied()) {
-        Some(near) => format!("{word} is unknown; did you mean {near}?"),
-        None if known.len() > LISTED_MAX => format!("{word} is unknown"),
-        None => format!("{word} is unknown; expected {}", known.join(", ")),
     }
 }

@@ -1,154 +1,162 @@
-//! Sends the changes of a plan to the cluster, in their order, and stops at the first error.
+//! Turns the changes of a plan into operations, and runs them in their order until the first error.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kalda_client::admin::{
-    Acl, AlterOp, ConfigChange, ConfigResource, FactorChange, NewTopic, ScramChange, TopicRef,
-};
-use kalda_client::{Error, Result};
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, TopicRef};
 use kalda_inspect::polling::Polling;
 use kalda_model::CollectTree as _;
-use kalda_operations::users::{MECHANISMS, filter_of};
-use kalda_protocol::messages::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
+use kalda_operations::access::{AddAcls, DeleteAcls, Entry, SetPassword, SetQuotas};
+use kalda_operations::partitions::Reassign;
+use kalda_operations::settings::{Alter, Owner};
+use kalda_operations::topics::{Create, Delete, Wanted};
+use kalda_operations::{Actor, Error, Named, Operation, Result};
 
-use super::current::{BATCH, Current};
+use super::current::Current;
 use super::plan::{Action, Change, Plan};
 use super::replicas::{Racks, resized};
-use super::rules;
 use super::state::{PARTITIONS, REPLICAS, Subject};
+use super::{rules, views};
 
 /// How long a broker may take to learn of new partitions.
 const PARTITIONS_WAIT: Duration = Duration::from_secs(30);
 
 /// The password of each user that needs one.
 pub(super) type Passwords = BTreeMap<String, String>;
-/// The error for each new topic, or none.
-pub(super) type Results = BTreeMap<String, Option<Error>>;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mode {
-    Check,
-    Perform,
-}
 
 impl Current {
-    /// Returns the subject at which it stopped.
-    pub(super) async fn perform<'a>(
+    /// Each operation comes with its first change.
+    pub(super) fn operations<'a>(
         &self,
         plan: &'a Plan,
         passwords: &Passwords,
-    ) -> std::result::Result<(), (&'a Subject, Error)> {
-        let kind = |it: &Change| (it.subject.section(), it.action == Action::Delete);
-        for run in plan.changes.chunk_by(|a, b| kind(a) == kind(b)) {
-            if matches!(run[0].subject, Subject::Acl(..)) {
-                self.acls(run).await.map_err(|error| (&run[0].subject, error))?;
-                continue;
-            }
-            for batch in run.chunks(BATCH) {
-                let created = self.try_create(batch, Mode::Perform).await;
-                for change in batch {
-                    if !matches!(&change.subject, Subject::Topic(name) if created.get(name).is_some_and(Option::is_none))
-                    {
-                        self.one(change, passwords).await.map_err(|it| (&change.subject, it))?;
+    ) -> Vec<(&'a Change, Operation)> {
+        // A view can be checked only when its source exists.
+        let kind = |change: &Change| match change.subject {
+            Subject::Topic(_) => (
+                change.subject.section(),
+                Some(change.action),
+                views::source_of_new(change).is_some(),
+            ),
+            _ => (change.subject.section(), None, change.action == Action::Delete),
+        };
+        let mut all = Vec::new();
+        for run in plan.changes.chunk_by(|one, next| kind(one) == kind(next)) {
+            let acls =
+                run.iter().filter_map(|change| change.subject.acl()).map(|acl| Entry::from(&acl));
+            let together =
+                match (&run[0].subject, run[0].action) {
+                    // Backward, so that denials are removed last.
+                    (Subject::Acl(..), Action::Delete) => {
+                        DeleteAcls { acls: acls.rev().collect() }.into()
                     }
+                    (Subject::Acl(..), _) => {
+                        AddAcls { acls: acls.collect(), grant: None, accepts_useless_grants: true }
+                            .into()
+                    }
+                    (Subject::Topic(_), Action::Create) => Create {
+                        topics: run.iter().filter_map(new_topic).map(Wanted::from).collect(),
+                        if_not_exists: false,
+                    }
+                    .into(),
+                    (Subject::Topic(_), Action::Delete) => Delete {
+                        topics: run.iter().filter_map(|change| self.named(change)).collect(),
+                    }
+                    .into(),
+                    _ => {
+                        all.extend(run.iter().filter_map(|change| {
+                            Some((change, self.operation(change, passwords)?))
+                        }));
+                        continue;
+                    }
+                };
+            all.push((&run[0], together));
+        }
+        all
+    }
+
+    /// Returns the subject at which it stopped.
+    pub(super) async fn perform<'a>(
+        &self,
+        actor: &Actor,
+        plan: &'a Plan,
+        passwords: &Passwords,
+    ) -> std::result::Result<(), (&'a Subject, Error)> {
+        for (change, operation) in self.operations(plan, passwords) {
+            actor.run(operation).await.map_err(|error| (&change.subject, error))?;
+        }
+        for change in plan.changes.iter().filter(|change| change.action == Action::Change) {
+            self.change_replicas(actor, change).await.map_err(|error| (&change.subject, error))?;
+        }
+        Ok(())
+    }
+
+    /// By id: a new topic with the same name is not in the plan.
+    fn named(&self, change: &Change) -> Option<Named> {
+        let Subject::Topic(name) = &change.subject else { return None };
+        Some(Named::with(name, self.topics.get(name)?.id))
+    }
+
+    fn operation(&self, change: &Change, passwords: &Passwords) -> Option<Operation> {
+        let names = change.edits.keys().cloned();
+        match &change.subject {
+            Subject::User(name) => {
+                let mechanisms =
+                    names.map(|mechanism| (mechanism.clone(), change.number(&mechanism))).collect();
+                Some(
+                    SetPassword {
+                        name: name.clone(),
+                        password: passwords.get(name).cloned().unwrap_or_default(),
+                        mechanisms,
+                    }
+                    .into(),
+                )
+            }
+            Subject::Quota(entity) => Some(
+                SetQuotas {
+                    entity: entity.clone(),
+                    values: names.map(|key| (key.clone(), change.number(&key))).collect(),
                 }
+                .into(),
+            ),
+            subject => {
+                let (topic, partitions) = (self.named(change), change.number(PARTITIONS));
+                let changed =
+                    config_changes(change).or_else(|| rules::setting(change, &self.state));
+                let (resource, changes) =
+                    changed.or_else(|| partitions.and(subject.resource()).zip(Some(Vec::new())))?;
+                let owner = Owner::of(resource, topic.and_then(|topic| topic.id));
+                Some(
+                    Alter {
+                        partitions,
+                        ..Alter::chosen(owner, changes.into_iter().map(|one| (one.name, one.value)))
+                    }
+                    .into(),
+                )
             }
-        }
-        Ok(())
-    }
-
-    /// Sends the new topics among the changes in one request. Returns the results that it got.
-    pub(super) async fn try_create(&self, changes: &[Change], mode: Mode) -> Results {
-        let topics = changes.iter().filter_map(|change| match (&change.subject, change.action) {
-            (Subject::Topic(name), Action::Create) => Some(creatable(new_topic(name, change))),
-            _ => None,
-        });
-        let (topics, validate_only) = (topics.collect(), mode == Mode::Check);
-        let request = CreateTopicsRequest { topics, validate_only, timeout_ms: 30_000 };
-        if request.topics.is_empty() {
-            return Results::new();
-        }
-        let results = self.try_batch(&request).await.into_iter().flat_map(|it| it.topics);
-        results
-            .map(|it| (it.name, Error::from_code(it.error_code, it.error_message)))
-            .collect_tree()
-    }
-
-    async fn acls(&self, changes: &[Change]) -> Result<()> {
-        let acls: Vec<Acl> = changes.iter().filter_map(|change| change.subject.acl()).collect();
-        if changes[0].action == Action::Delete {
-            // Backward, so that denials are removed last.
-            for batch in acls.rchunks(BATCH) {
-                self.admin.delete_acls(&batch.iter().map(filter_of).collect::<Vec<_>>()).await?;
-            }
-        } else {
-            for batch in acls.chunks(BATCH) {
-                self.admin.create_acls(batch).await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn one(&self, change: &Change, passwords: &Passwords) -> Result<()> {
-        let admin = &self.admin;
-        if let (Subject::Topic(name), Action::Create) = (&change.subject, change.action) {
-            return admin.create_topic(&new_topic(name, change), false).await;
-        }
-        if let Some((resource, changes)) =
-            config_changes(change).or_else(|| rules::setting(change, &self.state))
-        {
-            admin.alter_configs(&resource, &changes).await?;
-        }
-        match (&change.subject, change.action) {
-            // By id: a new topic with the same name is not in the plan.
-            (Subject::Topic(name), Action::Delete) => {
-                admin.delete_topic(self.topics[name].id).await
-            }
-            (Subject::Topic(name), _) => self.resize(name, change).await,
-            (Subject::User(name), _) => self.credentials(name, change, passwords).await,
-            (Subject::Quota(entity), _) => {
-                let all = change.edits.keys().map(|key| (key.clone(), change.number(key)));
-                admin.alter_client_quotas(entity, &all.collect::<Vec<_>>()).await
-            }
-            _ => Ok(()),
         }
     }
 
-    async fn credentials(&self, user: &str, change: &Change, passwords: &Passwords) -> Result<()> {
-        // Apache Kafka takes one change of a user in a request.
-        for mechanism in MECHANISMS.into_iter().filter(|it| change.edits.contains_key(it.name())) {
-            let one = match change.number(mechanism.name()) {
-                Some(iterations) => {
-                    ScramChange::Set { mechanism, iterations, password: passwords[user].clone() }
-                }
-                None => ScramChange::Remove(mechanism),
-            };
-            self.admin.alter_scram_credentials(user, &[one]).await?;
-        }
-        Ok(())
-    }
-
-    async fn resize(&self, name: &str, change: &Change) -> Result<()> {
-        if let Some(count) = change.number(PARTITIONS) {
-            self.admin.create_partitions(name, count, &[]).await?;
-        }
-        let Some(factor) = change.number(REPLICAS) else { return Ok(()) };
+    async fn change_replicas(&self, actor: &Actor, change: &Change) -> Result<()> {
+        let Some((named, factor)) = self.named(change).zip(change.number(REPLICAS)) else {
+            return Ok(());
+        };
         let wait = Polling::start();
         while wait.waited() < PARTITIONS_WAIT {
             // Described again, because the in-sync replicas may have changed since the plan.
-            let topic = self.admin.describe_topic(&TopicRef::Id(self.topics[name].id), 0).await?;
+            let topic =
+                self.admin.describe_topic(&TopicRef::Id(self.topics[&named.name].id), 0).await?;
             if topic.partitions.len() >= change.number::<usize>(PARTITIONS).unwrap_or(0) {
-                let targets = resized(&topic, factor, &self.racks());
-                let targets = targets.map_err(Error::InvalidArgument)?;
-                let results = self.admin.alter_reassignments(&targets, FactorChange::Allowed);
-                return results.await?.into_values().collect();
+                let targets =
+                    resized(&topic, factor, &self.racks()).map_err(Error::Invalid)?.into_iter();
+                let replicas =
+                    targets.filter_map(|(at, replicas)| Some((at.partition, replicas?))).collect();
+                return actor.run(Reassign { topic: named, replicas }).await;
             }
             wait.pause().await;
         }
-        Err(Error::Timeout("the brokers do not know the new partitions".to_owned()))
+        Err(kalda_client::Error::Timeout("the brokers do not know the new partitions".to_owned())
+            .into())
     }
 
     pub(super) fn racks(&self) -> Racks {
@@ -168,25 +176,17 @@ pub(super) fn config_changes(change: &Change) -> Option<(ConfigResource, Vec<Con
     (!changes.is_empty()).then_some((change.subject.resource()?, changes))
 }
 
-pub(super) fn new_topic(name: &str, change: &Change) -> NewTopic {
+/// `None` for another change.
+pub(super) fn new_topic(change: &Change) -> Option<NewTopic> {
+    let (Subject::Topic(name), Action::Create) = (&change.subject, change.action) else {
+        return None;
+    };
     let configs = config_changes(change).into_iter().flat_map(|(_, changes)| changes);
-    NewTopic {
+    Some(NewTopic {
         name: name.to_owned(),
         partitions: change.number(PARTITIONS),
         replication_factor: change.number(REPLICAS),
         assignments: Vec::new(),
         configs: configs.filter_map(|it| Some((it.name, it.value?))).collect_tree(),
-    }
-}
-
-fn creatable(topic: NewTopic) -> CreatableTopic {
-    let config = |(name, value)| CreatableTopicConfig { name, value: Some(value) };
-    CreatableTopic {
-        name: topic.name,
-        num_partitions: topic.partitions.unwrap_or(-1),
-        replication_factor: topic.replication_factor.unwrap_or(-1),
-        assignments: Vec::new(),
-        configs: topic.configs.into_iter().map(config).collect(),
-        ..CreatableTopic::default()
-    }
+    })
 }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use kalda_client::admin::{ConfigResource, QuotaEntity, QuotaPart, ResourceType};
 use kalda_extensions::settings::is_topic_state;
+pub(super) use kalda_operations::settings::is_temporary;
 use kalda_security::{Acl, Host, Operation, PatternKind, Permission, Principal, ResourceKind};
 
 use super::document::SourceLine;
@@ -205,18 +206,4 @@ impl fmt::Display for Subject {
             }
         }
     }
-}
-
-/// Whether moves, mirrors, erasures, shrinks and maintenance set this for a while. Such settings are neither exported nor removed.
-pub(super) fn is_temporary(key: &str) -> bool {
-    let others = [
-        "leader.deprioritized.list",
-        kalda_extensions::settings::DECOMMISSIONED,
-        "cordoned.log.dirs",
-        "replica.alter.log.dirs.io.max.bytes.per.second",
-    ];
-    let throttle = key.strip_prefix("leader.").or(key.strip_prefix("follower."));
-    matches!(throttle, Some("replication.throttled.rate" | "replication.throttled.replicas"))
-        || others.contains(&key)
-        || is_topic_state(key)
 }

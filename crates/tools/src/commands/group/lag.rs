@@ -22,7 +22,11 @@ pub(super) fn print(request: &Request) -> Outcome {
     })?;
     let group = match (found.groups.first(), &*found.gaps) {
         (Some(group), _) => group,
-        (None, []) => return Err(super::unknown_group(request)),
+        (None, []) => {
+            return Err(super::require(request)
+                .err()
+                .unwrap_or(Failure::usage("The group has just been created.")));
+        }
         (None, gaps) => {
             return Err(Failure::Message(format!(
                 "The state of group {name} is unknown: {}.",

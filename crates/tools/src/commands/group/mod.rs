@@ -1,15 +1,15 @@
 //! `kalda group`: the same verbs for consumer, share and streams groups.
 
-mod delete;
 mod lag;
 mod seek;
 
 use kalda_client::admin::{ConfigResource, GroupListing, ResourceType};
 use kalda_inspect::groups::Kind;
+use kalda_operations::groups;
+use kalda_operations::settings::Owner;
 use serde_json::json;
 
-use super::args::{dry_run, flag, json, operand, option, yes};
-use super::request::unknown;
+use super::args::{dry_run, flag, json, operand, option, topic_id, yes};
 use super::{Command, Request, settings};
 use crate::failure::{Failure, Outcome};
 use crate::kafka::{consumer_groups, share_groups, streams_groups};
@@ -47,45 +47,31 @@ pub(super) fn command() -> Command {
                 operand("GROUP"),
                 option("to", "POSITION", seek::TARGETS).required(true),
                 option("topic", "TOPIC", "Only this topic, or some partitions as in orders:0,1. Can be repeated. (default: all topics of the group)").short('t'),
-                flag("new", "Create a consumer group with these offsets, if there is none. Needs -t."),
+                topic_id().requires("topic"),
+ flag("new", "Create a consumer group with these offsets, if there is none. Needs -t."),
                 dry_run(),
                 yes(),
                 json(),
             ]),
-        Command::of_cluster("delete", "Deletes a group that has no members, with its offsets.", delete::run)
+        Command::of_cluster("delete", "Deletes a group that has no members, with its offsets.", delete)
             .needs("Delete on the group")
             .example("group delete billing")
             .args([operand("GROUP"), flag("prefix", "Delete all groups without members whose ids begin with GROUP."), dry_run(), yes(), json()]),
     ])
 }
 
-fn find(request: &Request) -> Outcome<Option<GroupListing>> {
-    request.connected(async |client| Ok(client.admin().find_group(request.name()).await?))
-}
-
 fn require(request: &Request) -> Outcome<GroupListing> {
-    find(request)?.ok_or_else(|| unknown_group(request))
+    request.connected(async |client| match client.admin().find_group(request.name()).await? {
+        Some(group) => Ok(group),
+        None => Err(groups::unknown_group(&client.admin(), request.name()).await.into()),
+    })
 }
 
-/// Only the suggestion of another name needs all groups.
-fn unknown_group(request: &Request) -> Failure {
-    let all = request.connected(async |client| Ok(client.admin().list_groups().await?));
-    unknown("group", request.name(), all.iter().flatten().map(|it| &*it.group_id))
-}
-
-/// Brokers before Kafka 2.6 list no state.
-fn is_idle(group: &GroupListing) -> bool {
-    ["", "empty", "dead"].iter().any(|state| group.state.eq_ignore_ascii_case(state))
-}
-
-fn require_idle(group: &GroupListing) -> Outcome {
-    match is_idle(group) {
-        true => Ok(()),
-        false => Err(Failure::Message(format!(
-            "The group {} has members. Stop them first.",
-            group.group_id
-        ))),
-    }
+fn delete(request: &Request) -> Outcome {
+    request.operate(groups::Delete {
+        group: request.name().to_owned(),
+        is_prefix: request.parsed.has("prefix"),
+    })
 }
 
 fn list(request: &Request) -> Outcome {
@@ -146,9 +132,5 @@ fn resource(request: &Request) -> ConfigResource {
 }
 
 fn alter(request: &Request) -> Outcome {
-    let (owner, changes) = (format!("group {}", request.name()), settings::changes(request)?);
-    request.connected(async |client| {
-        settings::alter(request, &client.admin(), (&resource(request), &owner), &changes).await
-    })?;
-    settings::report(request, &owner, &changes, json!({ "group": request.name() }))
+    request.operate(settings::changes(request, Owner::Group(request.name().to_owned()))?)
 }

@@ -6,6 +6,9 @@ mod moves;
 use kalda_client::admin::{ElectionType, Operation, ResourceKind, TopicDescription};
 use kalda_client::{Admin, TopicPartition};
 use kalda_model::CollectTree as _;
+use kalda_operations::Named;
+use kalda_operations::partitions::Elect;
+use kalda_operations::positions::Scope;
 use serde_json::json;
 
 use super::args::{dry_run, flag, json, operand, yes};
@@ -71,42 +74,21 @@ async fn check_right(request: &Request, admin: &Admin) -> Outcome {
 }
 
 fn elect(request: &Request) -> Outcome {
-    let is_unclean = request.parsed.has("unclean");
-    request.connected(async |client| {
-        let (admin, mut wanted) = (client.admin(), Vec::new());
-        check_right(request, &admin).await?;
-        for topic in chosen_or_all(request, &admin).await? {
-            let needy = topic.partitions.iter().filter(|it| match is_unclean {
-                true => it.leader.is_none(),
-                false => it.leader.as_ref() != it.replicas.first(),
-            });
-            wanted.extend(needy.map(|it| TopicPartition::new(topic.name.as_str(), it.index)));
-        }
-        if wanted.is_empty() {
-            complain!("No partition needs an election.");
-            return Ok(());
-        }
-        if is_unclean {
-            request.confirm(&format!(
-                "This can lose records. Elect leaders of {} partition(s)",
-                wanted.len()
-            ))?;
-        }
-        let kind = if is_unclean { ElectionType::Unclean } else { ElectionType::Preferred };
-        let outcomes = match request.is_dry_run() {
-            true => wanted.into_iter().map(|at| (at, Ok(()))).collect_tree(),
-            false => admin.elect_leaders(kind, Some(&wanted)).await?,
-        };
-        let mut outcome = Ok(());
-        for (at, elected) in outcomes {
-            if let Some(error) = elected.err().filter(|it| !is_noop(it)) {
-                complain!("No leader of {at} was elected: {error}");
-                outcome = Err(Failure::Reported(Blame::Refused));
-                continue;
-            }
-            let data = json!({ "topic": &*at.topic, "partition": at.partition });
-            request.report(["Elected", "elect"], &format!("the leader of {at}"), data)?;
-        }
-        outcome
+    let topics = request.connected(async |client| chosen_or_all(request, &client.admin()).await)?;
+    let of_topic = |topic: &TopicDescription| {
+        (
+            Named::with(&topic.name, topic.id),
+            topic.partitions.iter().map(|partition| partition.index).collect(),
+        )
+    };
+    request.operate(Elect {
+        partitions: topics.iter().map(of_topic).collect(),
+        is_unclean: request.parsed.has("unclean"),
     })
+}
+
+/// Reads `orders` or `orders:0,1`.
+pub(super) fn scope(request: &Request, word: &str) -> Outcome<Scope> {
+    let TopicArg { name, partitions } = TopicArg::parse(word).map_err(Failure::usage)?;
+    Ok(Scope { topic: request.topic(&name)?, partitions })
 }

@@ -13,6 +13,7 @@ use super::csv::Csv;
 use super::input::{Layout, Piece};
 use super::{json, key};
 use crate::commands::consume::unescape;
+use crate::commands::topic::expiry::Expiry;
 use crate::commands::with_schema::Encoder;
 use crate::csv_file::text;
 use crate::failure::{Failure, Outcome};
@@ -37,6 +38,8 @@ pub(super) struct Job {
     notation: Notation,
     encoder: Encoder,
     pub(super) keys: KeyPlacement,
+    /// The retention of the topic, if the records bring their own timestamps.
+    pub(super) expiry: Option<Expiry>,
     pub(super) progress: indicatif::ProgressBar,
     /// How many more to send, if there is a limit.
     left: Option<u64>,
@@ -86,6 +89,7 @@ impl Job {
             notation: Notation::of(parsed)?,
             encoder: Encoder::default(),
             keys: KeyPlacement::default(),
+            expiry: None,
             prints: parsed.has("tee"),
             left: parsed.number("count")?.filter(|count| *count > 0),
         })
@@ -214,6 +218,11 @@ impl Job {
             && self.key_field.is_none()
         {
             *key = key::of_text(text(key)?, writer, &self.notation)?.into();
+        }
+        if let Some(why) =
+            self.expiry.as_ref().and_then(|expiry| expiry.why_too_old(record.timestamp))
+        {
+            return Err(why);
         }
         self.encoder.encode(&mut record)?;
         self.keys.place(&mut record);

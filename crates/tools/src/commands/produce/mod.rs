@@ -11,6 +11,7 @@ use kalda_operations::placement::KeySample;
 
 use super::args::{flag, number, operand, operands, option};
 use super::{Command, Request};
+use crate::commands::topic::expiry::{Expiry, Retention};
 use crate::commands::with_schema::Encoder;
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome};
@@ -40,6 +41,7 @@ pub(super) fn command() -> Command {
                 "key-delimiter",
                 "null",
             ]),
+            flag("keep-retention", "With -J: also send records whose timestamps are older than the retention of the topic."),
             flag("keep-partitions", "With -J: use the partitions that the lines name.").requires("json"),
             option("key", "KEY", "The key of records without one.").short('k'),
             option("key-delimiter", "TEXT", "What separates key and value.").short('K'),
@@ -115,6 +117,10 @@ fn run(request: &Request) -> Outcome {
     let client = client(parsed, properties, "produce")?;
     block_on(async {
         job.encode_with(Encoder::open(parsed, &client).await?);
+        if parsed.has("json") && !parsed.has("keep-retention") {
+            job.expiry =
+                Some(Expiry::of(&client.admin(), &job.template.topic, Retention::default()).await?);
+        }
         if follows_keys {
             job.keys = KeySample::read(&client.admin(), client.consumer()?, &job.template.topic)
                 .await?

@@ -10,6 +10,7 @@ use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::state::queue::{ORDER_BY_KEY, PAUSES, Pauses};
 use kalda_inspect::lag::SHARE_RESET;
 use kalda_model::CollectTree as _;
+use kalda_operations::queues;
 use serde_json::json;
 
 use super::args::{dry_run, flag, json, number, operand, option};
@@ -65,54 +66,9 @@ fn create(request: &Request) -> Outcome {
         .map(|(name, value)| (name.to_owned(), value.to_owned())),
     );
     wanted.extend(super::restore::settings(parsed)?);
-    let starts_first = wanted[SHARE_RESET] == "earliest";
-    let changes = Vec::from_iter(wanted.into_iter().map(|(name, value)| ConfigChange {
-        name,
-        value: Some(value),
-        op: AlterOp::Set,
-    }));
-    let resource = ConfigResource { kind: ResourceType::Group, name: group.to_owned() };
-    request.connected(async |client| {
-        let admin = client.admin();
-        if admin.find_group(group).await?.is_some() {
-            return Err(Failure::Message(format!(
-                "The group {group} exists. `kalda group alter` changes its settings."
-            )));
-        }
-        admin.check_configs(&resource, &changes).await?;
-        let is_new = admin.partition_counts(&[topic.to_owned()]).await?.is_empty();
-        if is_new {
-            admin
-                .create_topic(
-                    &NewTopic { name: topic.to_owned(), ..NewTopic::default() },
-                    request.is_dry_run(),
-                )
-                .await?;
-        }
-        if !request.is_dry_run() {
-            admin.alter_configs(&resource, &changes).await?;
-            if starts_first {
-                start(&admin, group, topic).await?;
-            }
-        }
-        let what =
-            format!("queue {group} on the {}topic {topic}", if is_new { "new " } else { "" });
-        request.report(["Created", "create"], &what, json!({ "group": group, "topic": topic }))
+    request.operate(queues::Create {
+        group: group.to_owned(),
+        topic: topic.to_owned(),
+        settings: wanted,
     })
-}
-
-/// With offsets, the group has a lag and alerts before its first worker runs.
-async fn start(admin: &Admin, group: &str, topic: &str) -> Outcome {
-    let count = admin.partition_counts(&[topic.to_owned()]).await?.remove(topic);
-    let unknown = || kalda_client::Error::Api {
-        code: ErrorCode::UnknownTopicOrPartition,
-        message: format!("There is no topic {topic}"),
-    };
-    let firsts = (0..count.ok_or_else(unknown)?)
-        .map(|index| (TopicPartition::new(topic, index), OffsetSpec::Earliest));
-    let firsts = admin.list_offsets(&firsts.collect_tree()).await?.into_iter();
-    let offsets = firsts
-        .map(|(at, first)| Ok((at, first?.offset.map_or(0, |offset| offset.0))))
-        .collect::<Outcome<_>>()?;
-    Ok(admin.alter_share_group_offsets(group, &offsets).await?)
 }

@@ -355,7 +355,7 @@ async fn open_target(
     };
     let names = Names { original: &shape.topic, copy: &copy };
     let denials = Denials::plan(&admin, &acls, &[names]).await?;
-    denials.create(&admin, &|note| complain!("{note}")).await?;
+    denials.create(&admin).await?.into_iter().for_each(|note| complain!("{note}"));
     shape.topic = copy;
     Destination::open(client, shape, placement, keys, guard).await
 }

@@ -1,13 +1,18 @@
 //! Follows an erasure into the dead letter topics. It erases each copy by its offset, because letters from other
 //! topics can have the same key.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use kalda_client::{Admin, Client, ConsumedRecord};
 use kalda_env::{OsRng, Rng as _};
+use kalda_extensions::state::lineage::{Lineage, Offsets};
 use kalda_inspect::reader::Selection;
+use kalda_model::{TopicId, Tree as _};
+use kalda_moves::erase::LetterTopic;
 use kalda_moves::erase::{self, Order, Wanted};
 use kalda_operations::dead_letter::Origin;
+use kalda_operations::names;
 
 use super::erase_read::read;
 use super::erasure::Erasure;
@@ -29,6 +34,12 @@ pub(super) struct Letters {
 /// The dead letters of one erasure.
 pub(super) struct Pursuit {
     topics: Vec<String>,
+    /// The topics that may have letters and cannot be searched, each with the reason.
+    unseen: Vec<(String, String)>,
+    /// The ids of all topics that the user may describe, by name.
+    ids: BTreeMap<String, TopicId>,
+    /// The earlier ids of the topic of the erasure.
+    lineage: Lineage,
     /// The topic, the partition and the offset of each letter that has got an order.
     ordered: BTreeSet<(String, i32, i64)>,
     /// The ids of the orders that [`Pursuit::open`] has returned. A broker may still list one that is closed.
@@ -36,27 +47,103 @@ pub(super) struct Pursuit {
 }
 
 impl Pursuit {
-    pub(super) async fn new(admin: &Admin) -> Outcome<Self> {
-        let names = Vec::from_iter(admin.list_topics().await?.into_iter().map(|it| it.name));
-        let mut settings = admin.topic_config(&names, ENABLE).await?;
-        settings.retain(|_, is_on| is_on.trim().eq_ignore_ascii_case("true"));
+    pub(super) async fn new(admin: &Admin, topic: &str) -> Outcome<Self> {
+        let ids = BTreeMap::of(
+            admin.list_topics().await?.into_iter().map(|topic| (topic.name, topic.id)),
+        );
+        let (mut topics, mut unseen) = (Vec::new(), Vec::new());
+        match erase::letter_topics(admin, topic).await? {
+            Some(all) => {
+                for LetterTopic { name, is_deleted } in all {
+                    match (name, is_deleted) {
+                        (Some(name), false) => topics.push(name),
+                        (Some(name), true) => unseen.push((
+                            name,
+                            "it is deleted. Undelete or purge it, and repeat the command"
+                                .to_owned(),
+                        )),
+                        (None, _) => unseen.push((
+                            "another topic".to_owned(),
+                            "this user may not describe it".to_owned(),
+                        )),
+                    }
+                }
+            }
+            // Kalda 0.2 does not list them.
+            None => {
+                let settings =
+                    admin.topic_config(&Vec::from_iter(ids.keys().cloned()), ENABLE).await?;
+                topics.extend(
+                    settings
+                        .into_iter()
+                        .filter(|(_, is_on)| is_on.trim().eq_ignore_ascii_case("true"))
+                        .map(|(name, _)| name),
+                );
+            }
+        }
+        unseen.dedup();
+        let lineage = names::lineage(admin, topic).await?;
         Ok(Self {
-            topics: settings.into_keys().collect(),
+            topics,
+            unseen,
+            ids,
+            lineage,
             ordered: BTreeSet::new(),
             returned: BTreeSet::new(),
         })
     }
 
+    /// Whether a letter has a copy of an erased record, or why that cannot be known.
+    fn is_copy(&self, letter: &ConsumedRecord, erasure: &Erasure) -> Result<bool, String> {
+        let Some(origin) = Origin::of(letter).filter(|origin| origin.has_copy) else {
+            return Ok(false);
+        };
+        let key = letter.key.as_deref();
+        let is_covered =
+            erasure.orders.iter().any(|order| order.covers(origin.partition, origin.offset, key));
+        let has_key = erasure.orders.iter().any(|order| order.names_key(key));
+        let has_name = origin.topic == erasure.topic;
+        let Some(id) = origin.topic_id else {
+            if has_key && !has_name && !self.ids.contains_key(&origin.topic) {
+                return Err(format!(
+                    "a letter with this key has no topic id, and its topic {} may have come back under this name",
+                    origin.topic
+                ));
+            }
+            return Ok(has_name && (is_covered || has_key));
+        };
+        if self.ids.get(&erasure.topic) == Some(&id) {
+            return Ok(is_covered);
+        }
+        // It is of another topic, which may have had this name.
+        if self.ids.values().any(|other| *other == id) {
+            return Ok(false);
+        }
+        Ok(match self.lineage.offsets_since(id) {
+            Some(Offsets::Same) => is_covered || has_key,
+            Some(Offsets::Other) => has_key,
+            None => has_name && has_key,
+        })
+    }
+
     /// Leaves out the topics without a copy.
     pub(super) async fn find(&self, client: &Client, erasure: &Erasure) -> Vec<Letters> {
-        let mut all = Vec::new();
+        let unseen = |(topic, why): &(String, String)| Letters {
+            topic: topic.clone(),
+            found: Vec::new(),
+            obstacle: Some(why.clone()),
+        };
+        let mut all = Vec::from_iter(self.unseen.iter().map(unseen));
         for topic in &self.topics {
-            let mut found = Vec::new();
+            let (mut found, mut doubt) = (Vec::new(), None);
             let visit = |letter: &ConsumedRecord| {
                 let place = (letter.partition.partition, letter.offset.0);
-                found.extend(is_copy(letter, erasure).then_some(place));
+                match self.is_copy(letter, erasure) {
+                    Ok(is_copy) => found.extend(is_copy.then_some(place)),
+                    Err(why) => doubt = Some(why),
+                }
             };
-            let obstacle = read(client, Selection::of(topic), None, visit).await.err();
+            let obstacle = read(client, Selection::of(topic), None, visit).await.err().or(doubt);
             found.sort_unstable();
             if obstacle.is_some() || !found.is_empty() {
                 all.push(Letters { topic: topic.clone(), found, obstacle });
@@ -106,11 +193,4 @@ impl Pursuit {
         }
         Ok(all)
     }
-}
-
-fn is_copy(letter: &ConsumedRecord, erasure: &Erasure) -> bool {
-    Origin::of(letter).is_some_and(|it| {
-        let covers = |order: &Order| order.covers(it.partition, it.offset, letter.key.as_deref());
-        it.has_copy && it.topic == erasure.topic && erasure.orders.iter().any(covers)
-    })
 }

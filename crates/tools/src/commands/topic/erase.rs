@@ -121,43 +121,36 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
     if let Some(id) = parsed.value("withdraw")? {
         return withdraw(admin, &topics[0], id).await;
     }
+    let mut outcome = Ok(());
+    for Deleted { head, .. } in deleted.iter().filter(|topic| !topics.contains(&topic.head.name)) {
+        complain!(
+            "Incomplete: {} is deleted, and nothing was erased there. Undelete it and repeat the command, or purge it.",
+            head.name
+        );
+        outcome = Err(Failure::Code(INCOMPLETE));
+    }
     let names = topics.join(",");
     let erasures = match parsed.has("resume") {
         true => resume(admin, &topics).await?,
-        false => {
-            for Deleted { head, .. } in &deleted {
-                complain!(
-                    "The erasure purges the topic {} that was deleted at {}, with all its records.",
-                    head.name,
-                    time(head.deleted_ms)
-                );
-            }
-            let Some(erasures) = order(client, parsed, &topics).await? else { return Ok(()) };
-            erasures
-        }
+        false => match order(client, parsed, &topics, &deleted).await? {
+            Some(erasures) => erasures,
+            None => return outcome,
+        },
     };
-    super::deleted::purge_all(admin, &deleted).await?;
     let limit = Limit { deadline: timeout.map(|it| Instant::now() + it), topics: &names };
     // Brokers complete these orders even if this command ends early.
     let mut pursuits = Vec::new();
     for erasure in &erasures {
-        let mut pursuit = Pursuit::new(admin).await?;
+        let mut pursuit = Pursuit::new(admin, &erasure.topic).await?;
         if !parsed.has("resume") {
             pursuit.order(client, erasure).await;
         }
         pursuits.push(pursuit);
     }
-    // An order waits for all brokers, also for the earlier topics of its name. Only an order reaches tables and backups.
-    let mut outcome = Ok(());
-    for Deleted { head, .. } in deleted.iter().filter(|topic| !topics.contains(&topic.head.name)) {
-        complain!(
-            "Incomplete: {} is deleted. To erase from its tables or backups, create it again, and repeat the command.",
-            head.name
-        );
-        outcome = Err(Failure::Code(INCOMPLETE));
-    }
     for (erasure, pursuit) in erasures.into_iter().zip(pursuits) {
-        let report = finish(client, erasure, pursuit, limit).await?;
+        let unreached = in_deleted(&erasure, &deleted);
+        let mut report = finish(client, erasure, pursuit, limit).await?;
+        unreached.into_iter().for_each(|what| report.doubt(what));
         // The orders go last, so that an interruption loses no report.
         print_line(&if parsed.has("json") { report.to_json().to_string() } else { report.text() })?;
         close(admin, &report.erasure).await?;
@@ -168,9 +161,22 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
     outcome
 }
 
-/// The deleted topics that the operand names. Brokers cannot search them, so a new erasure purges them.
+/// The deleted topics of the same name that may have the key. An offset means nothing there.
+pub(super) fn in_deleted(erasure: &Erasure, deleted: &[Deleted]) -> Vec<String> {
+    let is_by_key = erasure.orders[0].target != erase::ErasureTarget::Offset;
+    let text = |Deleted { id, head, .. }: &Deleted| {
+        format!(
+            "the deleted topic {0}, which the brokers keep until {1}. They erase the key if it comes back. `kalda topic purge {0} --id={id}` removes it now",
+            head.name,
+            time(head.until_ms)
+        )
+    };
+    deleted.iter().filter(|topic| is_by_key && topic.head.name == erasure.topic).map(text).collect()
+}
+
+/// The deleted topics that the operand names. Brokers cannot search them.
 async fn deleted_topics(admin: &Admin, parsed: &Parsed) -> Outcome<Vec<Deleted>> {
-    if parsed.has("resume") || parsed.has("withdraw") {
+    if parsed.has("withdraw") {
         return Ok(Vec::new());
     }
     let names = Vec::from_iter(parsed.value("topic")?.unwrap_or_default().split(','));
@@ -223,7 +229,7 @@ async fn withdraw(admin: &Admin, topic: &str, id: &str) -> Outcome {
     let found =
         all.iter().find(|it| it.orders.iter().any(|order| format!("{:016x}", order.id) == id));
     let erasure = found.ok_or_else(|| Failure::Message(format!("{id} is not an open erasure")))?;
-    let of_letters = Pursuit::new(admin).await?.open(admin, erasure).await?;
+    let of_letters = Pursuit::new(admin, topic).await?.open(admin, erasure).await?;
     for Erasure { topic, orders, .. } in of_letters.iter().chain([erasure]) {
         for order in orders {
             erase::withdraw(admin, topic, order.id).await?;
@@ -249,6 +255,7 @@ async fn order(
     client: &Client,
     parsed: &Parsed,
     topics: &[String],
+    deleted: &[Deleted],
 ) -> Outcome<Option<Vec<Erasure>>> {
     let (admin, schemas, bytes) =
         (&client.admin(), Arc::new(registry(parsed, client)?), key_of(parsed)?);
@@ -282,7 +289,7 @@ async fn order(
         }
         planned.push((erasure, keys));
     }
-    if !preview::goes_on(client, parsed, &planned).await? {
+    if !preview::goes_on(client, parsed, &planned, deleted).await? {
         return Ok(None);
     }
     for (Erasure { topic, orders, .. }, _) in &mut planned {
@@ -317,8 +324,8 @@ async fn finish(
     let mut open = pursuit.open(admin, &erasure).await?;
     loop {
         for of_letters in open {
-            let done =
-                Box::pin(finish(client, of_letters, Pursuit::new(admin).await?, limit)).await?;
+            let of_its_own = Pursuit::new(admin, &of_letters.topic).await?;
+            let done = Box::pin(finish(client, of_letters, of_its_own, limit)).await?;
             close(admin, &done.erasure).await?;
             report.add_letters(done);
         }

@@ -4,11 +4,15 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
+use kalda_client::OffsetSpec;
+use kalda_client::TopicPartition;
+use kalda_client::config::IsolationLevel;
 use kalda_client::{Client, ConsumedRecord, ErrorCode};
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
 use kalda_inspect::reader::{End, Gap, Keys, ReadError, Selection, Start, Step};
 use kalda_model::CollectTree as _;
 use kalda_moves::erase::Wanted;
+use kalda_operations::deleted::Deleted;
 use kalda_operations::kinds;
 use serde_json::json;
 
@@ -97,6 +101,7 @@ pub(super) async fn goes_on(
     client: &Client,
     parsed: &Parsed,
     planned: &[(Erasure, Vec<Vec<u8>>)],
+    deleted: &[Deleted],
 ) -> Outcome<bool> {
     let is_dry = parsed.has("dry-run");
     if !is_dry && (parsed.has("yes") || !std::io::stdin().is_terminal()) {
@@ -105,7 +110,7 @@ pub(super) async fn goes_on(
     let mut properties = connect::gather(parsed, &["command-config"], &[])?;
     properties.set("isolation.level", "read_committed");
     let of_committed = connect::client(parsed, properties, "topic")?;
-    let (pursuit, mut has_doubts) = (Pursuit::new(&client.admin()).await?, false);
+    let mut has_doubts = false;
     for (erasure, keys) in planned {
         let counts = match count(&of_committed, erasure, keys).await {
             // The right to erase does not include the right to read.
@@ -115,11 +120,16 @@ pub(super) async fn goes_on(
             }
             counts => counts?,
         };
-        let (topic, letters) = (&erasure.topic, pursuit.find(client, erasure).await);
+        let topic = &erasure.topic;
+        let letters = Pursuit::new(&client.admin(), topic).await?.find(client, erasure).await;
         let unread = letters.iter().filter_map(|it| {
             Some(format!("the dead letters in {}: {}", it.topic, it.obstacle.as_ref()?))
         });
-        let doubts = Vec::from_iter(erasure.doubts.iter().cloned().chain(unread));
+        let mut doubts = Vec::from_iter(erasure.doubts.iter().cloned().chain(unread));
+        doubts.extend(super::erase::in_deleted(erasure, deleted));
+        if !keys.is_empty() {
+            doubts.extend(behind_transactions(client, erasure).await?);
+        }
         let letters: usize = letters.iter().map(|it| it.found.len()).sum();
         let mut lines = vec![text(topic, &counts)];
         lines.extend((letters > 0).then(|| format!("  dead letters: {letters}")));
@@ -147,6 +157,23 @@ pub(super) async fn goes_on(
     }
     complain!("Nothing was erased.");
     Err(Failure::Reported(Blame::Refused))
+}
+
+/// The offsets that the erasure covers, and that a reader of committed records does not reach yet.
+async fn behind_transactions(client: &Client, erasure: &Erasure) -> Outcome<Vec<String>> {
+    let bounds = &erasure.orders[0].bounds;
+    let all = bounds
+        .keys()
+        .map(|index| (TopicPartition::new(erasure.topic.as_str(), *index), OffsetSpec::Latest));
+    let mut unread = Vec::new();
+    for (at, stable) in
+        client.admin().list_offsets_as(&all.collect_tree(), IsolationLevel::ReadCommitted).await?
+    {
+        if let Some(first) = stable?.offset.filter(|offset| offset.0 < bounds[&at.partition].end) {
+            unread.push(format!("the records of {at} from offset {first} on, which are behind an open transaction. They are erased too"));
+        }
+    }
+    Ok(unread)
 }
 
 /// The committed records of the erasure, by partition.

@@ -10,7 +10,7 @@ use crate::failure::{Failure, Outcome};
 
 /// How much a topic keeps. `None` is no limit, or one that the topic hides.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Retention {
+pub(in crate::commands) struct Retention {
     /// Also `None` if the topic sets the timestamps itself.
     ms: Option<i64>,
     /// For each partition.
@@ -18,7 +18,7 @@ pub(super) struct Retention {
 }
 
 impl Retention {
-    pub(super) async fn of(admin: &Admin, topic: &str) -> Outcome<Self> {
+    pub(in crate::commands) async fn of(admin: &Admin, topic: &str) -> Outcome<Self> {
         let settings = match admin.describe_configs(&ConfigResource::topic(topic)).await {
             Err(error) if !error.is_retriable() => return Ok(Self::default()),
             described => described?,
@@ -33,7 +33,7 @@ impl Retention {
 }
 
 /// The records that a topic would not keep.
-pub(super) struct Expiry {
+pub(in crate::commands) struct Expiry {
     topic: String,
     /// The limits that are lower than those of the source, which is about to delete its oldest records too.
     limits: Retention,
@@ -43,7 +43,11 @@ pub(super) struct Expiry {
 }
 
 impl Expiry {
-    pub(super) async fn of(admin: &Admin, topic: &str, source: Retention) -> Outcome<Self> {
+    pub(in crate::commands) async fn of(
+        admin: &Admin,
+        topic: &str,
+        source: Retention,
+    ) -> Outcome<Self> {
         let own = Retention::of(admin, topic).await?;
         let lower = |own: Option<i64>, source: Option<i64>| {
             own.filter(|own| source.is_none_or(|source| *own < source))
@@ -59,7 +63,7 @@ impl Expiry {
     }
 
     /// `written` is the number of records before this one.
-    pub(super) fn add(&mut self, record: &Record, written: u64) -> Outcome {
+    pub(in crate::commands) fn add(&mut self, record: &Record, written: u64) -> Outcome {
         self.check_time(record.timestamp.unwrap_or(-1), written)?;
         let Some(limit) = self.limits.bytes else { return Ok(()) };
         let bytes = self.bytes.entry(record.partition).or_default();
@@ -78,7 +82,7 @@ impl Expiry {
         }
     }
 
-    pub(super) fn check_time(&self, timestamp: i64, written: u64) -> Outcome {
+    pub(in crate::commands) fn check_time(&self, timestamp: i64, written: u64) -> Outcome {
         match self.limits.ms.filter(|limit| timestamp >= 0 && self.now_ms - timestamp > *limit) {
             Some(limit) => {
                 let what = format!("the record of {} at once", crate::report::time(timestamp));
@@ -86,6 +90,15 @@ impl Expiry {
             }
             None => Ok(()),
         }
+    }
+
+    /// Why a record with this timestamp is refused, if it is.
+    pub(in crate::commands) fn why_too_old(&self, timestamp: Option<i64>) -> Option<String> {
+        let (limit, topic) = (self.limits.ms?, &self.topic);
+        timestamp.filter(|ms| *ms >= 0 && self.now_ms - ms > limit)?;
+        Some(format!(
+            "{topic} has retention.ms={limit}, so it would delete this record at once. Raise that, or add --keep-retention"
+        ))
     }
 
     fn refusal(&self, (setting, limit): (&str, i64), what: &str, written: u64) -> Failure {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::Admin;
 use kalda_extensions::settings::Purpose;
+use kalda_operations::copies::Inheritance;
 
 use crate::failure::Outcome;
 use crate::output::complain;
@@ -36,8 +37,8 @@ pub(super) async fn of_copy(
             None => shown_by_view(admin, topic, &source).await?,
         };
     }
-    settings.retain(|name, _| Purpose::Copy.includes(name));
-    Ok(settings)
+    let Inheritance { first, last } = Inheritance::of(&settings, Purpose::Copy);
+    Ok(first.into_iter().chain(last).collect())
 }
 
 /// A client of a view needs no rights to the source, and the view shows the values of the source.

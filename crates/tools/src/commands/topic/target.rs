@@ -4,9 +4,13 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
 use kalda_client::{Admin, Client, Error, OffsetSpec, Record};
+use kalda_extensions::settings::Purpose;
 use kalda_inspect::schema_ids::Guard;
 use kalda_model::{CollectTree as _, TopicPartition};
+use kalda_operations::Actor;
+use kalda_operations::copies::{self, Inheritance, Settings};
 use kalda_operations::placement::{KeyPlacement, KeySample};
+use kalda_operations::topics::{Create, Wanted};
 
 use crate::failure::{Failure, Outcome};
 use crate::options::Parsed;
@@ -42,8 +46,8 @@ pub(super) struct Destination {
     keys: Option<KeyPlacement>,
     /// The next offset of each partition, for [`Placement::Offset`].
     ends: BTreeMap<i32, i64>,
-    /// The timestamp type of a new topic, to be set at the end.
-    timestamp_type: Option<String>,
+    /// The settings that a new topic gets at the end.
+    last: Settings,
     guard: Option<Guard>,
     expiry: Option<Expiry>,
     /// The number of records so far.
@@ -80,10 +84,10 @@ impl Destination {
         source: KeySample,
         guard: Option<Guard>,
     ) -> Outcome<Self> {
-        let Shape { topic, partitions, mut configs, .. } = shape;
+        let Shape { topic, partitions, configs, .. } = shape;
         let admin = client.admin();
         let counts = admin.partition_counts(std::slice::from_ref(&topic)).await?;
-        let mut timestamp_type = None;
+        let mut last = Settings::new();
         match counts.get(&topic) {
             Some(count) if *count < partitions && placement != Placement::Key => {
                 return Err(Failure::Message(format!(
@@ -92,9 +96,16 @@ impl Destination {
             }
             Some(_) => {}
             None => {
-                timestamp_type = configs.remove(TIMESTAMP_TYPE);
-                let new = NewTopic { configs, ..NewTopic::new(topic.as_str(), partitions) };
-                admin.create_topic(&new, false).await?;
+                let mut inherited = Inheritance::of(&configs, Purpose::Copy);
+                last = inherited.last;
+                last.extend(inherited.first.remove_entry(TIMESTAMP_TYPE));
+                let new = Wanted {
+                    name: topic.clone(),
+                    partitions: Some(partitions),
+                    replicas: None,
+                    settings: inherited.first,
+                };
+                Actor::of(client).run(Create { topics: vec![new], if_not_exists: false }).await?;
             }
         }
         let mut ends = BTreeMap::new();
@@ -127,18 +138,7 @@ impl Destination {
             _ => None,
         };
         let outbox = Outbox::new(client)?;
-        Ok(Self {
-            admin,
-            outbox,
-            topic,
-            placement,
-            keys,
-            ends,
-            timestamp_type,
-            guard,
-            expiry: None,
-            sent: 0,
-        })
+        Ok(Self { admin, outbox, topic, placement, keys, ends, last, guard, expiry: None, sent: 0 })
     }
 
     /// From now on, refuses records that the topic would delete at once. `source` is the retention of a topic that is copied.
@@ -222,19 +222,16 @@ impl Destination {
         }
         self.outbox.flush().await?;
         let partition = TopicPartition::new(self.topic.as_str(), partition);
-        self.admin.delete_records(&partition, offset).await?;
-        Ok(())
+        Ok(copies::remove_filling(&self.admin, &partition, offset).await?)
     }
 
     /// Waits until the brokers have all records.
     pub(super) async fn close(self) -> Outcome {
         self.outbox.flush().await?;
-        if let Some(value) = self.timestamp_type {
-            let resource = ConfigResource { kind: ResourceType::Topic, name: self.topic };
-            let name = TIMESTAMP_TYPE.to_owned();
-            let change = ConfigChange { name, value: Some(value), op: AlterOp::Set };
-            self.admin.alter_configs(&resource, &[change]).await?;
-        }
+        copies::finish(&self.admin, &self.topic, &self.last)
+            .await?
+            .iter()
+            .for_each(|note| complain!("{note}"));
         Ok(())
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Admin, TopicPartition};
-use kalda_operations::kinds::{self, Change};
-use kalda_operations::reset::{self, Move, Target};
+use kalda_operations::positions::Target;
+use kalda_operations::records::{Cuts, Trim};
 use serde_json::json;
 
 use crate::commands::args::{dry_run, json, operand, option, yes};
@@ -36,62 +36,13 @@ pub(super) fn command() -> Command {
 }
 
 fn run(request: &Request) -> Outcome {
-    super::refuse_internal(request, "delete-records")?;
     let text = request.parsed.value("before")?.unwrap_or_default();
     let offset = text.parse().ok().filter(|it| *it >= 0).map(Target::Offset);
     let before = offset.or_else(|| moment_ms(text).map(Target::Time));
     let before = before.ok_or_else(|| Failure::usage(format!("--before takes {POSITIONS}.")))?;
-    request.connected(async |client| {
-        let admin = client.admin();
-        let cuts = plan(request, &admin, before).await?;
-        let describe = |(start, it): &(i64, Move)| {
-            format!("offsets {start} to {} of {}-{}", it.new - 1, it.topic, it.partition)
-        };
-        if cuts.is_empty() {
-            crate::output::complain!("No record is before {text}.");
-            return Ok(());
-        }
-        request
-            .confirm(&format!("Delete {}", Vec::from_iter(cuts.iter().map(describe)).join(", ")))?;
-        for cut @ (_, Move { topic, partition, new, .. }) in &cuts {
-            if !request.is_dry_run() {
-                admin
-                    .delete_records(&TopicPartition::new(topic.as_str(), *partition), *new)
-                    .await?;
-            }
-            let data = json!({ "topic": topic, "partition": partition, "start": new });
-            request.report(["Deleted", "delete"], &describe(cut), data)?;
-        }
-        Ok(())
+    request.operate(Trim {
+        scope: partition::scope(request, request.name())?,
+        before,
+        cuts: Cuts::default(),
     })
-}
-
-/// The partitions that lose records, each with its present start.
-async fn plan(request: &Request, admin: &Admin, before: Target) -> Outcome<Vec<(i64, Move)>> {
-    let topic = partition::chosen(admin, request.name()).await?;
-    let name = &*topic.name;
-    request.check_right(admin, Operation::Delete, (ResourceKind::Topic, name)).await?;
-    if let Some(why) = kinds::of(admin, name).await?.obstacle(Change::Empty) {
-        return Err(Failure::Message(format!("Nothing was deleted from {name}: {why}.")));
-    }
-    if matches!(before, Target::Offset(_))
-        && topic.partitions.len() > 1
-        && !request.name().contains(':')
-    {
-        return Err(Failure::usage(format!(
-            "Each partition has its own offsets. Name one, as in {name}:0."
-        )));
-    }
-    let all = Vec::from_iter(topic.partitions.iter().map(|it| TopicPartition::new(name, it.index)));
-    let starts = reset::preview(admin, &all, &BTreeMap::new(), Target::Earliest).await?;
-    let moves = reset::preview(admin, &all, &BTreeMap::new(), before).await?;
-    if let Target::Offset(offset) = before
-        && let Some(Move { partition, end, .. }) = moves.iter().find(|it| it.end < offset)
-    {
-        return Err(Failure::Message(format!(
-            "{name}-{partition} ends at offset {end}. Nothing was deleted."
-        )));
-    }
-    let cuts = starts.into_iter().map(|it| it.new).zip(moves);
-    Ok(cuts.filter(|(start, it)| *start < it.new).collect())
 }

@@ -94,7 +94,7 @@ mod tests {
             name: name.into(),
             principal: Principal::user("CN=a b"),
             host: Host::new("10.0.0.1"),
-            operation: Operation::AlterConfigs,
+            operation: kalda_client::admin::Operation::AlterConfigs,
             permission: Permission::Deny,
         }
     }

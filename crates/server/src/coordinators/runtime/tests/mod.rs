@@ -213,6 +213,7 @@ fn run<T>(test: impl Future<Output = T>) -> T {
 
 fn caller(api_version: i16) -> Caller {
     Caller {
+        connected_ms: Default::default(),
         user: "u".into(),
         client_id: "test".to_owned(),
         client_host: "/127.0.0.1".to_owned(),

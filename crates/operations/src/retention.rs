@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::kinds::is_internal;
 use kalda_client::admin::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource, ResourceType};
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
 use kalda_env::{Clock, SystemClock};
@@ -10,11 +11,10 @@ use kalda_inspect::usage::Survey;
 use kalda_metadata::VIEW_SOURCE;
 use kalda_metadata::config::topic_key;
 use kalda_model::{CollectTree as _, Tree as _};
-use kalda_operations::kinds::is_internal;
 
-use crate::failure::Outcome;
+use crate::Result;
 
-const KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
+pub(crate) const KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
 /// Where an operator can set them. An earlier one wins.
 const LEVELS: [ConfigSource; 3] =
     [ConfigSource::DynamicTopic, ConfigSource::DynamicBroker, ConfigSource::DynamicDefaultBroker];
@@ -49,11 +49,11 @@ impl Lowered {
 }
 
 /// A sentence about the topics that would lose records, if there are any. `resource` is a topic, a broker or all brokers.
-pub(super) async fn loss(
+pub(crate) async fn loss(
     admin: &Admin,
     resource: &ConfigResource,
     changes: &[ConfigChange],
-) -> Outcome<Option<String>> {
+) -> Result<Option<String>> {
     let lowered = lowered(admin, resource, changes).await?;
     let mut losing = Vec::new();
     if !lowered.is_empty() {
@@ -89,7 +89,7 @@ async fn lowered(
     admin: &Admin,
     resource: &ConfigResource,
     changes: &[ConfigChange],
-) -> Outcome<BTreeMap<String, Lowered>> {
+) -> Result<BTreeMap<String, Lowered>> {
     let (prefix, level) = match resource.kind {
         ResourceType::Topic => ("", ConfigSource::DynamicTopic),
         ResourceType::Broker if resource.name.is_empty() => {
@@ -151,7 +151,7 @@ async fn has_older(
     admin: &Admin,
     partitions: Vec<TopicPartition>,
     age_ms: Option<i64>,
-) -> Outcome<bool> {
+) -> Result<bool> {
     let Some(age_ms) = age_ms else { return Ok(false) };
     let limit_ms = SystemClock::new().wall_ms().0.saturating_sub(age_ms);
     let asked = partitions.into_iter().map(|at| (at, OffsetSpec::Timestamp(0))).collect_tree();

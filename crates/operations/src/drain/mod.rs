@@ -1,5 +1,7 @@
 //! Implements `broker drain`, `broker undrain` and `broker decommission`.
 
+mod plan;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -13,10 +15,8 @@ use kalda_inspect::polling::Polling;
 use kalda_model::{BrokerId, CollectTree as _, TopicPartition};
 use kalda_protocol::ErrorCode;
 
-use super::plan::{Orders, Placed, Receiver, led_by, placed, without_replicas};
-use crate::failure::{Failure, Outcome};
-use crate::options::Format;
-use crate::output::{complain, print_line};
+use crate::{Error, Result};
+use plan::{Orders, Placed, Receiver, led_by, placed, without_replicas};
 
 /// How long the reassignments and the replicas may contradict each other before a plan is made.
 const CONTRADICTION_MAX: Duration = Duration::from_secs(2);
@@ -26,40 +26,34 @@ const REPORT_EVERY: Duration = Duration::from_secs(10);
 /// The setting with the brokers that become leader only if no other replica can.
 const DEPRIORITIZED: &str = "leader.deprioritized.list";
 
-/// A command for one broker.
-pub(super) struct Work {
-    pub(super) admin: Admin,
+/// Work on one broker. Each method returns its result as a sentence.
+#[allow(missing_debug_implementations, reason = "it has a closure")]
+pub struct Work<'a> {
+    /// The client of the operator.
+    pub admin: Admin,
     /// The options that a printed command needs to reach the cluster.
-    pub(super) options: String,
-    pub(super) broker: BrokerId,
-    pub(super) batch: usize,
-    pub(super) is_dry: bool,
-    pub(super) format: Format,
+    pub options: String,
+    /// The broker.
+    pub broker: BrokerId,
+    /// The most partitions that move at a time.
+    pub batch: usize,
+    /// Whether it only says what it would do.
+    pub is_dry: bool,
+    /// Receives lines about the progress.
+    pub say: &'a dyn Fn(&str),
 }
 
-impl Work {
-    /// Reports progress. It must not mix with JSON.
-    fn say(&self, line: &str) -> std::io::Result<()> {
-        if self.format == Format::Text {
-            return print_line(line);
-        }
-        complain!("{line}");
-        Ok(())
-    }
-
-    fn end(&self, text: &str) -> Outcome {
-        let data =
-            serde_json::json!({ "broker": self.broker.0, "dryRun": self.is_dry, "result": text });
-        crate::report::print(self.format, text, &data)
-    }
-
+impl Work<'_> {
     /// Moves all leaderships to other brokers, and prevents new ones.
-    pub(super) async fn drain(&self) -> Outcome {
+    ///
+    /// # Errors
+    /// The cluster refuses, does not respond, or has no other broker for a partition.
+    pub async fn drain(&self) -> Result<String> {
         let (id, options) = (self.broker, &self.options);
         self.registered().await?;
         if self.is_dry {
             let (led, stuck) = led_by(&self.look().await?, id);
-            return self.end(&format!(
+            return Ok(format!(
                 "{} partitions would get another leader; {} have no other replica in sync.",
                 led.len(),
                 stuck.len()
@@ -69,53 +63,55 @@ impl Work {
             self.alter(DEPRIORITIZED, AlterOp::Append).await?;
         }
         self.move_leaders().await?;
-        self.end(&format!(
+        Ok(format!(
             "Broker {id} leads no partitions. It keeps its replicas, and other brokers are preferred as leaders until `kalda broker undrain {id} {options}`."
         ))
     }
 
     /// Allows the broker to lead again, and moves the partitions back for which it is the preferred
     /// leader. Allows a decommissioned broker to register again.
-    pub(super) async fn undrain(&self) -> Outcome {
+    ///
+    /// # Errors
+    /// The cluster refuses, does not respond, or has no other broker for a partition.
+    pub async fn undrain(&self) -> Result<String> {
         let id = self.broker;
         if let Err(unknown) = self.registered().await {
             if !self.listed(DECOMMISSIONED).await?.contains(&id.0) {
                 return Err(unknown);
             }
             if self.is_dry {
-                return self
-                    .end(&format!("Broker {id} would be allowed to join the cluster again."));
+                return Ok(format!("Broker {id} would be allowed to join the cluster again."));
             }
             self.unlist(DECOMMISSIONED).await?;
-            return self.end(&format!("Broker {id} joins the cluster again at its next start."));
+            return Ok(format!("Broker {id} joins the cluster again at its next start."));
         }
         let all = self.look().await?;
         let preferred = all.into_iter().filter(|it| it.replicas.first() == Some(&id.0));
         let away = preferred.filter(|it| it.leader != Some(id.0));
         let away: Vec<TopicPartition> = away.map(|it| it.partition).collect();
         if self.is_dry {
-            return self.end(&format!("Broker {id} would lead {} more partitions.", away.len()));
+            return Ok(format!("Broker {id} would lead {} more partitions.", away.len()));
         }
         self.unlist(DEPRIORITIZED).await?;
         self.unlist(DECOMMISSIONED).await?;
         for some in away.chunks(self.batch) {
             self.elect(some).await?;
         }
-        self.end(&format!(
+        Ok(format!(
             "Broker {id} may lead again. It is the preferred leader of {} partitions of other leaders, and will lead each of them once it is in sync.",
             away.len()
         ))
     }
 
     /// The brokers in a setting, in the order in which they were added.
-    async fn listed(&self, setting: &str) -> Outcome<Vec<i32>> {
+    async fn listed(&self, setting: &str) -> Result<Vec<i32>> {
         let configs = self.admin.describe_configs(&all_brokers()).await?;
         let listed = configs.into_iter().find(|config| config.name == setting);
         let listed = listed.and_then(|config| config.value).unwrap_or_default();
         Ok(listed.split(',').filter_map(|id| id.trim().parse().ok()).collect())
     }
 
-    async fn unlist(&self, setting: &str) -> Outcome {
+    async fn unlist(&self, setting: &str) -> Result<()> {
         let listed = self.listed(setting).await?;
         if listed == [self.broker.0] {
             self.alter(setting, AlterOp::Delete).await
@@ -126,14 +122,17 @@ impl Work {
         }
     }
 
-    async fn alter(&self, setting: &str, op: AlterOp) -> Outcome {
+    async fn alter(&self, setting: &str, op: AlterOp) -> Result<()> {
         let value = Some(self.broker.to_string());
         let change = ConfigChange { name: setting.to_owned(), value, op };
         Ok(self.admin.alter_configs(&all_brokers(), &[change]).await?)
     }
 
     /// Moves all replicas to other brokers, and removes the registration.
-    pub(super) async fn decommission(&self) -> Outcome {
+    ///
+    /// # Errors
+    /// The cluster refuses, does not respond, or has no other broker for a partition.
+    pub async fn decommission(&self) -> Result<String> {
         let id = self.broker;
         let brokers = self.registered().await?;
         let targets: Vec<Receiver> = brokers
@@ -142,7 +141,7 @@ impl Work {
             .map(|it| Receiver { id: it.node.id.0, rack: it.node.rack.clone() })
             .collect();
         if targets.is_empty() {
-            return Err(Failure::Message(format!(
+            return Err(Error::Refused(format!(
                 "Broker {id} cannot be removed: no other broker is up, so the cluster would end"
             )));
         }
@@ -151,9 +150,9 @@ impl Work {
         let voter = self.voter().await?;
         if self.is_dry {
             for (partition, replicas) in &orders {
-                self.say(&format!("{partition}: would move to {}", join(replicas)))?;
+                (self.say)(&format!("{partition}: would move to {}", join(replicas)));
             }
-            return self.end(&format!(
+            return Ok(format!(
                 "{} replicas would leave broker {id}, and its registration would be removed.",
                 orders.len()
             ));
@@ -165,15 +164,17 @@ impl Work {
         self.move_replicas(&targets).await?;
         // Apache Kafka has no such setting.
         match self.alter(DECOMMISSIONED, AlterOp::Append).await {
-            Err(Failure::Client(error)) if error.code().is_some_and(is_refusal) => complain!(
-                "The controllers cannot keep broker {id} out ({error}). Make sure that nothing restarts it."
-            ),
+            Err(Error::Cluster(error)) if error.code().is_some_and(is_refusal) => {
+                (self.say)(&format!(
+                    "The controllers cannot keep broker {id} out ({error}). Make sure that nothing restarts it."
+                ))
+            }
             listed => listed?,
         }
         self.admin.unregister_broker(id).await?;
         self.unlist(DEPRIORITIZED).await?;
         let Some(voter) = voter else {
-            return self.end(&format!(
+            return Ok(format!(
                 "Broker {id} has no replicas left and is no longer registered; its process ends."
             ));
         };
@@ -189,18 +190,18 @@ impl Work {
                 voter.directory
             ),
         };
-        self.end(&format!(
+        Ok(format!(
             "Broker {id} has no replicas left and is no longer registered; its process continues as a controller. To remove that from the quorum, too: {remove}."
         ))
     }
 
-    async fn registered(&self) -> Outcome<Vec<BrokerEndpoint>> {
+    async fn registered(&self) -> Result<Vec<BrokerEndpoint>> {
         let brokers = self.admin.endpoints(true).await?.nodes;
         if brokers.iter().any(|it| it.node.id == self.broker) {
             return Ok(brokers);
         }
         let ids: Vec<String> = brokers.iter().map(|it| it.node.id.to_string()).collect();
-        Err(Failure::Message(format!(
+        Err(Error::Refused(format!(
             "Broker {} is not registered; there are {}",
             self.broker,
             ids.join(", ")
@@ -208,17 +209,17 @@ impl Work {
     }
 
     /// The voter on the same node, if there is one.
-    async fn voter(&self) -> Outcome<Option<QuorumReplica>> {
+    async fn voter(&self) -> Result<Option<QuorumReplica>> {
         let quorum = self.admin.describe_quorum().await?;
         Ok(quorum.voters.into_iter().find(|voter| voter.id == self.broker))
     }
 
-    async fn look(&self) -> Outcome<Vec<Placed>> {
+    async fn look(&self) -> Result<Vec<Placed>> {
         Ok(placed(&self.admin.describe_all_topics().await?))
     }
 
     /// The orders for the replicas that the partitions have when their current moves are complete.
-    async fn first_orders(&self, targets: &[Receiver]) -> Outcome<Orders> {
+    async fn first_orders(&self, targets: &[Receiver]) -> Result<Orders> {
         let wait = Polling::start();
         loop {
             let (moving, mut all) = (self.admin.reassignments().await?, self.look().await?);
@@ -234,9 +235,9 @@ impl Work {
         }
     }
 
-    fn away(&self, all: &[Placed], targets: &[Receiver]) -> Outcome<Orders> {
+    fn away(&self, all: &[Placed], targets: &[Receiver]) -> Result<Orders> {
         without_replicas(all, self.broker, targets).map_err(|needed| {
-            Failure::Message(format!(
+            Error::Refused(format!(
                 "Broker {} cannot be removed: there are partitions with {needed} replicas, and only {} other brokers are up; add a broker or give topics fewer replicas",
                 self.broker,
                 targets.len()
@@ -244,7 +245,7 @@ impl Work {
         })
     }
 
-    async fn move_leaders(&self) -> Outcome {
+    async fn move_leaders(&self) -> Result<()> {
         let id = self.broker;
         let mut before = None;
         let (mut wait, mut report_at) = (Polling::start(), REPORT_EVERY);
@@ -254,24 +255,24 @@ impl Work {
                 return self.report_stuck(&stuck);
             }
             if before != Some(led.len()) {
-                self.say(&format!("Broker {id}: {} partitions left to move", led.len()))?;
+                (self.say)(&format!("Broker {id}: {} partitions left to move", led.len()));
                 wait = Polling::start();
                 report_at = REPORT_EVERY;
             }
             before = Some(led.len());
             if wait.waited() >= report_at {
                 report_at += REPORT_EVERY;
-                self.say(&format!("Broker {id}: waiting for {} partitions", led.len()))?;
+                (self.say)(&format!("Broker {id}: waiting for {} partitions", led.len()));
             }
             self.elect(&led[..led.len().min(self.batch)]).await?;
             wait.pause().await;
         }
     }
 
-    fn report_stuck(&self, stuck: &[TopicPartition]) -> Outcome {
+    fn report_stuck(&self, stuck: &[TopicPartition]) -> Result<()> {
         match stuck {
             [] => Ok(()),
-            [first, ..] => Err(Failure::Message(format!(
+            [first, ..] => Err(Error::Refused(format!(
                 "Broker {} still leads {} partitions that no other replica in sync could lead, such as {first}; give them more replicas, or wait until those are in sync and run this command again",
                 self.broker,
                 stuck.len()
@@ -280,7 +281,7 @@ impl Work {
     }
 
     /// Starts reassignments. Partitions that were deleted in the meantime are ignored.
-    async fn reassign(&self, moves: Orders) -> Outcome {
+    async fn reassign(&self, moves: Orders) -> Result<()> {
         let targets: BTreeMap<TopicPartition, Option<Vec<i32>>> = moves
             .into_iter()
             .map(|(partition, replicas)| (partition, Some(replicas)))
@@ -290,13 +291,13 @@ impl Work {
             match outcome {
                 Ok(()) => {}
                 Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {}
-                Err(error) => return Err(Failure::Message(format!("{partition}: {error}"))),
+                Err(error) => return Err(Error::Refused(format!("{partition}: {error}"))),
             }
         }
         Ok(())
     }
 
-    async fn elect(&self, partitions: &[TopicPartition]) -> Outcome {
+    async fn elect(&self, partitions: &[TopicPartition]) -> Result<()> {
         let elected = self.admin.elect_leaders(ElectionType::Preferred, Some(partitions)).await?;
         for (partition, outcome) in elected {
             let Err(error) = outcome else { continue };
@@ -306,13 +307,13 @@ impl Work {
                     | ErrorCode::PreferredLeaderNotAvailable
                     | ErrorCode::UnknownTopicOrPartition,
                 ) => {}
-                _ => return Err(Failure::Message(format!("{partition}: {error}"))),
+                _ => return Err(Error::Refused(format!("{partition}: {error}"))),
             }
         }
         Ok(())
     }
 
-    async fn move_replicas(&self, targets: &[Receiver]) -> Outcome {
+    async fn move_replicas(&self, targets: &[Receiver]) -> Result<()> {
         let id = self.broker;
         let mut before = None;
         let (mut wait, mut report_at) = (Polling::start(), REPORT_EVERY);
@@ -324,14 +325,14 @@ impl Work {
                 return Ok(());
             }
             if before != Some(left) {
-                self.say(&format!("Broker {id}: {left} replicas left to move"))?;
+                (self.say)(&format!("Broker {id}: {left} replicas left to move"));
                 wait = Polling::start();
                 report_at = REPORT_EVERY;
             }
             before = Some(left);
             if wait.waited() >= report_at {
                 report_at += REPORT_EVERY;
-                self.say(&format!("Broker {id}: waiting for {left} replicas"))?;
+                (self.say)(&format!("Broker {id}: waiting for {left} replicas"));
             }
             let leaving = moving.values().filter(|moving| moving.removing.contains(&id.0)).count();
             let at_rest: Vec<Placed> =
