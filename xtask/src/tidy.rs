@@ -7,6 +7,7 @@ mod apis;
 mod dependencies;
 mod directions;
 mod features;
+mod front_ends;
 mod glossary;
 mod paths;
 mod rooms;
@@ -41,6 +42,7 @@ pub(crate) fn check(root: &Path) -> Result<Report, String> {
     failures.extend(anchors::check(&sources));
     failures.extend(apis::check(&sources));
     failures.extend(rooms::check(&sources));
+    failures.extend(front_ends::check(&sources));
     failures.extend(settings::check(&sources));
     let manifest = text_of(&sources, "Cargo.toml")?;
     let page = text_of(&sources, dependencies::PAGE)?;

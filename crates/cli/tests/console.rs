@@ -13,16 +13,16 @@ use serde_json::{Value, json};
 use crate::client::Client;
 use crate::records::run;
 
-struct Console {
-    broker: Broker,
+pub(crate) struct Console {
+    pub(crate) broker: Broker,
     url: String,
 }
 
 /// The status and the text of a refusal.
-type Refusal = (u16, String);
+pub(crate) type Refusal = (u16, String);
 
 impl Console {
-    async fn start(more: &[(&str, &str)]) -> Self {
+    pub(crate) async fn start(more: &[(&str, &str)]) -> Self {
         let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
         let own = [
             ("metrics.listener", &*address),
@@ -33,11 +33,11 @@ impl Console {
         Self { broker, url: format!("http://{address}/api") }
     }
 
-    fn tool(&self, line: &str) -> String {
+    pub(crate) fn tool(&self, line: &str) -> String {
         run(&self.broker, line, "").unwrap()
     }
 
-    async fn get(&self, path: &str) -> Value {
+    pub(crate) async fn get(&self, path: &str) -> Value {
         let url = format!("{}/{path}", self.url);
         let text = http::get(&*Environment::default().net, &url, None).await.unwrap();
         serde_json::from_str(&text).unwrap()
@@ -54,7 +54,7 @@ impl Console {
         }
     }
 
-    async fn post(&self, path: &str, body: Value) -> Result<Value, Refusal> {
+    pub(crate) async fn post(&self, path: &str, body: Value) -> Result<Value, Refusal> {
         let url = format!("{}/{path}", self.url);
         match http::post_json(&*Environment::default().net, &url, None, body.to_string()).await {
             Ok(text) => Ok(serde_json::from_str(&text).unwrap()),
@@ -62,23 +62,33 @@ impl Console {
         }
     }
 
-    /// Sends a change with the id of the topic that has the name now.
-    async fn change(&self, topic: &str, change: &str) -> Result<Value, Refusal> {
-        let id = &self.get(&format!("topics/{topic}")).await["id"];
-        self.post(&format!("topics/{topic}/{change}"), json!({ "id": id })).await
+    /// Plans an operation, and applies that plan.
+    pub(crate) async fn operate(&self, operation: Value) -> Result<Value, Refusal> {
+        self.apply(&self.post("plan", operation).await?).await
     }
 
-    fn records(&self, topic: &str) -> usize {
+    pub(crate) async fn apply(&self, plan: &Value) -> Result<Value, Refusal> {
+        self.post("apply", json!({ "operation": plan["operation"], "id": plan["id"] })).await
+    }
+
+    /// Empties or deletes the topic that has the name now.
+    async fn change(&self, name: &str, change: &str) -> Result<Value, Refusal> {
+        let topic = json!({ "name": name, "id": self.get(&format!("topics/{name}")).await["id"] });
+        let kind = if change == "empty" { "empty" } else { "deleteTopics" };
+        self.operate(json!({ "kind": kind, "topic": topic, "topics": [topic] })).await
+    }
+
+    pub(crate) fn records(&self, topic: &str) -> usize {
         self.tool(&format!("consume -t {topic} -e")).lines().count()
     }
 
-    fn fill(&self, topic: &str, partition: i32) {
+    pub(crate) fn fill(&self, topic: &str, partition: i32) {
         run(&self.broker, &format!("produce -t {topic} -p {partition} -k k"), "a\nb\n").unwrap();
     }
 }
 
 #[track_caller]
-fn assert_refused(outcome: Result<Value, Refusal>, status: u16, text: &str) {
+pub(crate) fn assert_refused(outcome: Result<Value, Refusal>, status: u16, text: &str) {
     let refusal = outcome.unwrap_err();
     assert!(refusal.0 == status && refusal.1.contains(text), "{refusal:?}");
 }
@@ -156,7 +166,11 @@ async fn a_topic_is_emptied_wholly_or_not_at_all() {
     console.tool("topic create alias -c view.source=t");
     console.fill("t", 0);
     console.fill("t", 1);
-    assert_refused(console.post("topics/t/empty", json!({ "id": old })).await, 404, "another one");
+    assert_refused(
+        console.operate(json!({ "kind": "empty", "topic": { "name": "t", "id": old } })).await,
+        404,
+        "another one",
+    );
     assert_refused(console.change("alias", "empty").await, 409, "its source");
 
     let client = console.broker.client().set("transactional.id", "open").build().unwrap();
@@ -201,22 +215,33 @@ async fn a_change_is_refused_if_what_its_page_showed_has_changed() {
     for (change, body) in [
         ("records", json!({ "id": id, "value": "v" })),
         ("resend", json!({ "id": id, "records": [[0, 0]] })),
-        ("settings", json!({ "id": id, "values": { "retention.ms": "1" } })),
-        ("partitions", json!({ "id": id, "partitions": 2 })),
-        ("delete", json!({ "id": id })),
     ] {
         assert_refused(console.post(&format!("topics/t/{change}"), body).await, 404, "another one");
+    }
+    let topic = json!({ "name": "t", "id": id });
+    for operation in [
+        json!({ "kind": "alter", "owner": { "topic": topic }, "values": { "retention.ms": "1" } }),
+        json!({ "kind": "alter", "owner": { "topic": topic }, "partitions": 2 }),
+        json!({ "kind": "deleteTopics", "topics": [topic] }),
+    ] {
+        assert_refused(console.operate(operation).await, 404, "another one");
     }
     assert_eq!(console.records("t"), 2);
 
     console.tool("group seek g -t t --to end --new --yes");
-    let seek = async |current: i64| {
-        let offsets = json!([{ "topic": "t", "partition": 0, "current": current, "offset": 1 }]);
-        console.post("groups/g/offsets", offsets).await
+    let seek = async |to| {
+        console.post("plan", json!({ "kind": "seek", "group": "g", "to": to })).await.unwrap()
     };
-    assert_refused(seek(0).await, 409, "since the preview");
-    seek(2).await.unwrap();
-    assert_refused(seek(2).await, 409, "since the preview");
+    let (shift, to_end) = (
+        seek(json!({ "kind": "shift", "value": -1 })).await,
+        seek(json!({ "kind": "latest" })).await,
+    );
+    console.apply(&shift).await.unwrap();
+    assert_refused(console.apply(&shift).await, 409, "since the plan");
+    // A move to a fixed place holds although the group has moved and the topic has grown.
+    console.fill("t", 0);
+    console.apply(&to_end).await.unwrap();
+    assert_eq!(console.get("groups/g").await["partitions"][0]["offset"], 2);
     let history = console.get("changes").await["entries"].to_string();
     assert!(history.contains("deleted the topic t"), "{history}");
 }
@@ -247,11 +272,7 @@ async fn a_dead_letter_is_sent_again_as_the_record_that_has_failed() {
     let mut of_other_topic = about("1").to_vec();
     of_other_topic.push(("__dlq.errors.topic.id".to_owned(), "aq9Z4aRlSO6pw6FcMumZdA"));
     console.post("topics/dlq/records", json!({ "headers": of_other_topic })).await.unwrap();
-    assert_refused(
-        resend(json!([[0, 3]])).await,
-        409,
-        "another topic seems to have taken that name",
-    );
+    assert_refused(resend(json!([[0, 3]])).await, 409, "another one has its name now");
     resend(json!([[0, 0], [0, 1]])).await.unwrap();
     let copies = console.tool("consume t -e -o 2 -f %k,%s,%h;");
     assert_eq!(copies, "k,b,kalda.origin=t:0:1;,copy,kalda.origin=t:0:7;");
@@ -285,9 +306,12 @@ async fn refusals_and_defaults_are_in_the_words_of_the_form() {
             json!({ "name": "t", "settings": { "retention.ms": "soon" } }),
             "takes a whole number, or a positive duration",
         ),
-        (json!({ "name": "__mine" }), "state of the cluster"),
     ] {
-        let refusal = console.post("topics", topic).await.unwrap_err().1;
+        let refusal = console
+            .operate(json!({ "kind": "createTopics", "topics": [topic] }))
+            .await
+            .unwrap_err()
+            .1;
         assert!(refusal.contains(text), "{refusal}");
     }
     console.tool("topic create t -c retention.ms=1d");
@@ -393,9 +417,10 @@ async fn a_group_of_any_kind_is_deleted_when_it_has_no_members() {
     let lags = |page: &Value| json!([0, 1, 3].map(|at| &page["groups"][at]["lag"]));
     console.await_page("groups", |it| lags(it) == json!([2, 2, 2])).await;
     assert!(console.tool("group describe streams --json").contains(r#""offsetLag":2"#));
-    let delete = async |group| console.post(&format!("groups/{group}/delete"), json!({})).await;
+    let delete =
+        async |group| console.operate(json!({ "kind": "deleteGroups", "group": group })).await;
     for group in ["consumer", "share", "streams"] {
-        assert_refused(delete(group).await, 409, "stop them first");
+        assert_refused(delete(group).await, 409, "Stop them first");
     }
     consumer.close().await.unwrap();
     sharer.close().await.unwrap();
@@ -444,8 +469,12 @@ async fn a_read_only_console_and_acls_refuse_each_change() {
             console.await_page("topics/t/kind", |it| it["isKnown"] == true).await;
         }
         assert_refused(console.change("t", "empty").await, 403, "");
+        assert_refused(
+            console.operate(json!({ "kind": "deleteGroups", "group": "g" })).await,
+            403,
+            "",
+        );
         for (path, body) in [
-            ("groups/g/delete", json!({})),
             ("schemas/register?subject=t-value", json!({ "schema": "\"long\"" })),
             ("schemas/compatibility?subject=t-value", json!({ "compatibility": "NONE" })),
             ("schemas/delete?subject=t-value", json!({ "version": 1, "id": 1 })),

@@ -13,11 +13,11 @@ use serde_json::Value;
 use crate::nouns::Shell;
 
 const LONG: Duration = Duration::from_secs(60);
-const ONE_STATE_PARTITION: &[(&str, &str)] =
+pub(crate) const ONE_STATE_PARTITION: &[(&str, &str)] =
     &[("share.coordinator.state.topic.num.partitions", "1")];
 
 /// A new worker gets so many records. Returns their values and deliveries.
-async fn work(
+pub(crate) async fn work(
     shell: &Shell,
     group: &str,
     count: usize,
@@ -199,7 +199,7 @@ async fn a_record_is_posted_with_one_id_until_the_receiver_accepts_it() {
 }
 
 /// Rejects one job of the topic `jobs`, and waits for its dead letter.
-async fn fail_into_dead_letter(shell: &Shell, job: Record, settings: &str) {
+pub(crate) async fn fail_into_dead_letter(shell: &Shell, job: Record, settings: &str) {
     shell.ok("topic create dlq.jobs -c errors.deadletterqueue.group.enable=true");
     shell.ok(&format!("queue create jobs -c errors.deadletterqueue.topic.name=dlq.jobs{settings}"));
     let producer = shell.broker.client().build().unwrap().producer().unwrap();
@@ -220,7 +220,13 @@ async fn a_producer_cannot_choose_where_its_dead_letter_is_sent() {
     let headers = shell.ok("consume dlq.jobs -e -f %h");
     assert!(headers.contains("trace=7") && !headers.contains("payments"), "{headers}");
     // Release 0.2 has stored such letters.
-    let stored = [("topic", "jobs"), ("partition", "0"), ("offset", "0"), ("message", "rejected")];
+    let stored = [
+        ("topic", "jobs"),
+        ("group", "jobs"),
+        ("partition", "0"),
+        ("offset", "0"),
+        ("message", "rejected"),
+    ];
     let headers = stored.into_iter().chain([("topic", "payments")]);
     let headers =
         String::from_iter(headers.map(|it| format!(" -H __dlq.errors.{}={}", it.0, it.1)));
@@ -247,6 +253,6 @@ async fn a_redrive_sends_no_record_of_a_topic_that_has_taken_the_name() {
     shell.ok("topic delete jobs");
     shell.ok("topic create jobs");
     assert_eq!(shell.call("produce jobs", "bob\n").0, 0);
-    shell.refuses("topic redrive dlq.jobs", "another topic seems to have taken that name");
+    shell.refuses("topic redrive dlq.jobs", "another one has its name now");
     assert_eq!(shell.ok("consume jobs -e"), "bob");
 }

@@ -57,27 +57,29 @@ async fn a_dead_letter_is_sent_back_once() {
         "-H __dlq.errors.topic=orders -H __dlq.errors.partition=0 -H __dlq.errors.offset=0";
     assert_eq!(shell.call(&format!("produce dlq.orders {origin}"), "letter\n").0, 0);
     shell.refuses("topic redrive dlq.order", "did you mean dlq.orders?");
-    shell.shows("topic redrive dlq.orders", "1 records were sent back");
+    // No group has written this letter, so its headers choose no topic.
+    shell.refuses("topic redrive dlq.orders", "add --trust orders");
+    assert_eq!(shell.ok("consume orders -e"), "");
+    shell.shows("topic redrive dlq.orders --trust orders", "1 records were sent back");
     shell.shows("topic redrive dlq.orders", "0 records were sent back");
     assert_eq!(shell.ok("consume orders -e"), "letter");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_redrive_sends_no_record_that_is_newer_than_its_letter() {
+async fn a_redrive_does_not_guess_the_topic_of_a_letter_without_an_id() {
     let shell = Shell::start(&[("share.coordinator.state.topic.num.partitions", "1")]).await;
     shell.ok("topic create orders dlq.orders");
-    let now_ms = kalda_client::Environment::default().clock.wall_ms().0;
     let letter = kalda_client::Record::to("dlq.orders")
-        .timestamp(now_ms - 3_600_000)
         .header("__dlq.errors.topic", Some("orders".into()))
         .header("__dlq.errors.partition", Some("0".into()))
         .header("__dlq.errors.offset", Some("0".into()));
     let producer = shell.broker.client().build().unwrap().producer().unwrap();
     producer.send(letter).await.unwrap().await.unwrap();
+    shell.ok("topic delete orders");
+    shell.ok("topic create orders");
     assert_eq!(shell.call("produce orders", "other\n").0, 0);
-    let skip = "topic erase dlq.orders --partition 0 --offset 0";
-    shell.refuses("topic redrive dlq.orders", skip);
-    shell.ok(skip);
+    shell.refuses("topic redrive dlq.orders", "has belonged to several topics");
+    shell.ok("queue drop redrive-dlq.orders");
     shell.shows("topic redrive dlq.orders", "0 records were sent back");
     assert_eq!(shell.ok("consume orders -e"), "other");
 }
@@ -116,7 +118,7 @@ async fn a_redrive_ends_with_the_last_letter_and_not_after_a_time() {
         tokio::time::sleep(std::time::Duration::from_secs(5)).await;
         drop(other.close().await);
     });
-    let (code, text) = shell.call("topic redrive dlq.orders", "");
+    let (code, text) = shell.call("topic redrive dlq.orders --trust orders", "");
     assert!(code == 1 && text.contains("1 records were sent back"), "{text}");
     assert!(text.contains("1 records are deleted"), "{text}");
     releasing.await.unwrap();

@@ -15,7 +15,8 @@ const FOREIGN: [(&str, &str); 6] =
 pub(crate) fn check(words: &[Word], purpose: Purpose) -> Result<(), String> {
     for (at, word) in words.iter().enumerate() {
         let advice = of_connective(word, words.get(at + 1)).or_else(|| match word.subject() {
-            Some(subject) => of_term(word, subject, purpose),
+            Some(subject) => of_term(word, subject, purpose)
+                .or_else(|| of_number(word).filter(|_| purpose == Purpose::Search)),
             None => of_text(word),
         });
         if let Some(advice) = advice {
@@ -23,6 +24,18 @@ pub(crate) fn check(words: &[Word], purpose: Purpose) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// A comma makes a number a text, and it can separate thousands or decimals.
+fn of_number(word: &Word) -> Option<String> {
+    let Parts { operator, operand, .. } = word.parts();
+    let is_number = operand.contains(',')
+        && operand
+            .trim_start_matches('-')
+            .chars()
+            .all(|it| it.is_ascii_digit() || ",.".contains(it));
+    (operator.starts_with(['<', '>']) && is_number && word.quoted_at.is_none())
+        .then(|| "Write the number without commas, and with a point for decimals".to_owned())
 }
 
 fn of_connective(word: &Word, next: Option<&Word>) -> Option<String> {

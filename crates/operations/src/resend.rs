@@ -23,6 +23,8 @@ const BYTES_MAX: usize = 64 << 20;
 pub struct Edits {
     /// The new key.
     pub key: Option<Bytes>,
+    /// Whether the copies have no key.
+    pub drops_key: bool,
     /// The new value, or a tombstone.
     pub value: Option<Option<Bytes>>,
     /// Headers that replace all with their names.
@@ -58,7 +60,7 @@ impl Edits {
 
         Record {
             partition: stays.then_some(at.partition),
-            key: self.key.clone().or(key),
+            key: if self.drops_key { None } else { self.key.clone().or(key) },
             value: self.value.clone().unwrap_or(value),
             headers,
             ..Record::to(topic)

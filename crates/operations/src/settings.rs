@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use kalda_client::Admin;
 use kalda_client::BrokerId;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ConfigSource, ResourceType};
+use kalda_extensions::conflicts::Feature;
 use kalda_extensions::settings::is_topic_state;
 use kalda_extensions::state::change::command;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::error::refuse;
+use crate::kinds;
 use crate::names::unknown_word;
 use crate::operation::Steps;
 use crate::{Actor, Done, Error, Named, Preview, Result, retention, units};
@@ -164,6 +166,12 @@ impl Alter {
         if Some(count) == present {
             self.partitions = None;
             return Ok(());
+        }
+        // The brokers would accept them, and then the mirror could not be switched.
+        if kinds::of(admin, name).await?.has(Feature::Mirror) {
+            return refuse(format!(
+                "{name} is the copy of a mirror; run `kalda mirror switch` first."
+            ));
         }
         preview
             .notes

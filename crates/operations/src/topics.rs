@@ -99,6 +99,9 @@ impl Steps for Create {
         }
         crate::totals::check(&admin, &Vec::from_iter(&missing)).await?;
         for NewTopic { name, .. } in &missing {
+            if kinds::is_internal(name) {
+                preview.losses.push(format!("_schemas and the names that begin with __ are for the state of the cluster, so {name} can get in its way."));
+            }
             preview.effect(
                 ["Created", "create"],
                 format!("topic {name}"),

@@ -54,9 +54,14 @@ pub(super) async fn encode(
         _ => return Ok(Some(Data { bytes: text.into(), has_schema: false })),
     };
     // A key that is a string needs no quotation marks.
-    let is_bare = side == Side::Key && kalda_json::parse(&text).is_err();
-    let json = if is_bare { Value::from(text).to_string() } else { text };
-    let bytes = writer.encode(&json, Style::Readable).map_err(|why| {
+    let bare = || writer.encode(&Value::from(text.as_str()).to_string(), Style::Readable);
+    let as_json = writer.encode(&text, Style::Readable);
+    let encoded = match as_json {
+        Err(why) if side == Side::Key && kalda_json::parse(&text).is_ok() => bare().or(Err(why)),
+        Err(_) if side == Side::Key => bare(),
+        encoded => encoded,
+    };
+    let bytes = encoded.map_err(|why| {
         Failure::input(format!("the {name} does not fit the latest version of {subject}: {why}"))
     })?;
     Ok(Some(Data { bytes: bytes.into(), has_schema: true }))

@@ -92,7 +92,10 @@ impl From<kalda_operations::Error> for Failure {
         use kalda_operations::Error;
         match error {
             Error::Cluster(error) => error.into(),
-            Error::Invalid(text) => Self::input(text),
+            // The forms mark a prefix in another way than the commands.
+            Error::Invalid(text) => {
+                Self::input(text.replace("(--prefixed)", "with a star at its end"))
+            }
             Error::Missing(text) => Self::missing(&text),
             Error::Refused(_) | Error::Stale => Self::conflict(error.to_string()),
         }

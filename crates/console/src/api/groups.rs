@@ -1,12 +1,14 @@
 //! Groups: the list with the total lag, and one with its members and offsets.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kalda_client::admin::{GroupListing, ResourceKind};
 use kalda_client::{ConsumedRecord, Error, TopicPartition};
 use kalda_inspect::groups::{Group, Kind, Topics, survey, survey_one};
 use kalda_inspect::queue::{self, Mark};
 use serde_json::{Value, json};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::cluster::PATIENCE;
@@ -18,6 +20,8 @@ const LAGS_MAX: usize = 10_000;
 const FAILED_MAX: usize = 200;
 /// Of their keys and values, the page shows the beginning. Its links lead to the whole records.
 const CONTENT_CHARS_MAX: usize = 300;
+/// The list asks for the failed records of so many queues.
+const QUEUES_MAX: usize = 50;
 
 /// `GET /api/groups`: all groups, or those whose name has all words of `search`, or those that read
 /// `topic`. Their lag is then that in the topic.
@@ -33,13 +37,33 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
     };
     let admin = call.admin().with_timeout(PATIENCE);
     let found = survey(&admin, is_wanted, topic.map_or(Topics::OfGroups, Topics::One)).await?;
+    let mut queues = JoinSet::new();
+    for group in found
+        .groups
+        .iter()
+        .filter(|group| group.kind() == Kind::Share && group.gap.is_none())
+        .take(QUEUES_MAX)
+    {
+        let (admin, id) = (admin.clone(), group.id().to_owned());
+        queues.spawn_local(async move {
+            Some((queue::failed(&admin, &id, Duration::ZERO).await.ok()?, id))
+        });
+    }
+    let failed = queues
+        .join_all()
+        .await
+        .into_iter()
+        .flatten()
+        .map(|(failed, id)| (id, failed.count() + failed.forgotten()));
+    let failed = BTreeMap::from_iter(failed);
     let may_read =
         |group: &&Group| topic.is_none() || !group.positions.is_empty() || group.gap.is_some();
     let rows = found.groups.iter().filter(may_read).map(|group| {
         let known = group.positions.iter().filter_map(|it| Some((&it.partition, it.unread.as_ref().ok()?)));
         let worst = known.filter(|(_, unread)| unread.lag > 0).max_by_key(|(_, unread)| unread.lag);
         let mut row = summary(group);
-        row["type"] = json!(group.listing.group_type);
+        row["failed"] = json!(failed.get(group.id()));
+row["type"] = json!(group.listing.group_type);
         row["members"] = json!(group.members.as_ref().map(Vec::len));
         row["worst"] = json!(worst.map(|(at, unread)| {
             json!({ "topic": &*at.topic, "partition": at.partition, "offset": unread.offsets.start })

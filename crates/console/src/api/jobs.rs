@@ -3,11 +3,12 @@
 use kalda_moves::{jobs, mirror, schedule};
 use serde_json::{Value, json};
 
+use super::topics::PATIENCE;
 use super::{Call, Failure};
 
 /// `GET /api/jobs`
 pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
-    let listed = jobs::list(&call.admin()).await?;
+    let listed = jobs::list(&call.admin().with_timeout(PATIENCE)).await.map_err(unknown)?;
     let rows = listed.jobs.iter().map(|it| {
         json!({
             "kind": it.kind,
@@ -24,7 +25,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
 
 /// `GET /api/backup`
 pub(super) async fn backup(call: &Call<'_>) -> Result<Value, Failure> {
-    let status = schedule::status(&call.admin()).await?;
+    let status = schedule::status(&call.admin().with_timeout(PATIENCE)).await.map_err(unknown)?;
     let newest = status.newest.map(|it| {
         json!({ "number": it.number, "time": it.time_ms, "topics": it.topics, "bytes": it.bytes, "lacking": it.lacking })
     });
@@ -42,7 +43,8 @@ pub(super) async fn backup(call: &Call<'_>) -> Result<Value, Failure> {
 
 /// `GET /api/mirror`
 pub(super) async fn mirror(call: &Call<'_>) -> Result<Value, Failure> {
-    let mirror::Status { plan, survey, .. } = mirror::status(&call.admin()).await?;
+    let mirror::Status { plan, survey, .. } =
+        mirror::status(&call.admin().with_timeout(PATIENCE)).await.map_err(unknown)?;
     Ok(json!({
         "source": plan.map(|it| it.servers),
         "time": (survey.time_ms > 0).then_some(survey.time_ms),
@@ -51,4 +53,14 @@ pub(super) async fn mirror(call: &Call<'_>) -> Result<Value, Failure> {
         "notes": survey.notes,
         "problems": Vec::from_iter(survey.problems.iter().map(|it| &it.text)),
     }))
+}
+
+/// The client's text for a timeout names its own request.
+fn unknown(error: kalda_moves::Error) -> Failure {
+    match error {
+        kalda_moves::Error::Cluster(error) if error.is_retriable() => {
+            Failure::unavailable("This is unknown, because a broker does not respond.".to_owned())
+        }
+        error => error.into(),
+    }
 }

@@ -27,6 +27,9 @@ struct Again {
     #[serde(rename = "id")]
     _id: Option<String>,
     to: Option<String>,
+    /// Returns the first original, and sends nothing.
+    #[serde(default)]
+    is_preview: bool,
     key: Option<String>,
     value: Option<String>,
     key_format: Option<Choice>,
@@ -53,6 +56,9 @@ pub(super) async fn send(call: &Call<'_>, topic: &str) -> Result<Value, Failure>
     let reading = async { revive(call, read(call, topic, &again.records).await?, to).await };
     let originals = tokio::time::timeout(READ_TIME_MAX, reading).await;
     let originals = originals.map_err(|_| Failure::busy("the records were not read in time"))??;
+    if again.is_preview {
+        return Ok(crate::records::one(call, &originals[0]).await);
+    }
     let edits = edits(call, &again, to, &originals).await?;
     let mut copies = Vec::from_iter(originals.into_iter().map(|it| edits.copy(it, to)));
     super::produce::place(call, &mut copies).await?;
@@ -122,6 +128,10 @@ async fn edits(
     for (side, text, choice) in
         [(Side::Key, &again.key, again.key_format), (Side::Value, &again.value, again.value_format)]
     {
+        if side == Side::Key && text.as_deref() == Some("") {
+            edits.drops_key = true;
+            continue;
+        }
         let Some(data) = encode(call, to, side, text.clone(), choice).await? else { continue };
         if data.has_schema {
             edits.with_schema.push(side);

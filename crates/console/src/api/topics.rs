@@ -59,6 +59,11 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
     );
     // The list matters most while a broker fails.
     let (survey, kinds) = (survey.unwrap_or_default(), kinds.unwrap_or_default());
+    // An emptied topic still has a segment, so only its offsets tell.
+    let filled = match call.parameters.text("offsets") {
+        Some(_) => with_records(&admin.with_timeout(PATIENCE), &topics).await.ok(),
+        None => None,
+    };
     let mut unknown = BTreeSet::new();
     let rows = topics.iter().map(|topic| {
         let (kind, usage, partitions) = (kinds.get(&topic.name), survey.of(topic), &topic.partitions);
@@ -73,6 +78,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
             "silent": partitions.iter().filter_map(|partition| partition.leader).filter(|leader| survey.lacks(*leader)).count(),
             "underReplicated": partitions.iter().filter(|it| Replicas::of(&topic.name, it, &moves).is_under_replicated()).count(),
             "size": usage.size,
+            "isEmpty": filled.as_ref().map(|filled| !filled.contains(&*topic.name)),
             "lastWrite": usage.last_write,
             "unusedMs": usage.unused_ms,
             "idleMs": usage.idle_ms,
@@ -159,4 +165,29 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
         "settingNames": names,
         "allowed": allowed,
     }))
+}
+
+/// The topics that have records, or may have some.
+async fn with_records(
+    admin: &kalda_client::Admin,
+    topics: &[TopicDescription],
+) -> kalda_client::Result<BTreeSet<String>> {
+    let all = Vec::from_iter(topics.iter().flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(|own| (TopicPartition::new(&*topic.name, own.index), own.leader))
+    }));
+    let led = |spec| {
+        all.iter()
+            .filter(|(_, leader)| leader.is_some())
+            .map(|(at, _)| (at.clone(), spec))
+            .collect()
+    };
+    let (starts, ends) = (
+        admin.list_offsets(&led(OffsetSpec::Earliest)).await?,
+        admin.list_offsets(&led(OffsetSpec::Latest)).await?,
+    );
+    let is_empty = |at| matches!((starts.get(at), ends.get(at)), (Some(Ok(start)), Some(Ok(end))) if start.offset == end.offset);
+    Ok(all.iter().filter(|(at, _)| !is_empty(at)).map(|(at, _)| at.topic.to_string()).collect())
 }

@@ -15,6 +15,7 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use kalda_client::{ConsumedRecord, ErrorCode};
 use kalda_inspect::RecordFilter;
 use kalda_inspect::reader::{End, Gap, Order, ReadError, Reader, Selection, Start};
+use kalda_inspect::schemas::Encoded;
 use kalda_inspect::schemas::Schemas;
 use kalda_net::task::spawn_local;
 use kalda_web::Body;
@@ -168,4 +169,11 @@ impl From<ReadError> for Stopped {
             other => Self::Failed(other.to_string()),
         }
     }
+}
+
+/// One whole record, as a search shows it.
+pub(crate) async fn one(call: &Call<'_>, record: &ConsumedRecord) -> serde_json::Value {
+    let schemas = call.schemas();
+    schemas.load([Encoded::key(record), Encoded::value(record)].into_iter().flatten()).await;
+    view::record(record, &schemas, Part::Whole)
 }

@@ -26,6 +26,7 @@ export function ignoreRepeats(): void {
 export function useChange<T>(send: () => Promise<T>) {
   const [state, setState] = useState<{ isBusy?: boolean; done?: T; error?: string }>({});
   const phase = useRef<"ready" | "busy" | "done">("ready");
+  const outcome = useRef<T>(undefined);
   const submit = async (event?: Event) => {
     event?.preventDefault();
     if (phase.current !== "ready") return;
@@ -33,15 +34,15 @@ export function useChange<T>(send: () => Promise<T>) {
     setState({ isBusy: true });
     try {
       const done = await send();
-      phase.current = "done";
+      [phase.current, outcome.current] = ["done", done];
       setState({ done });
     } catch (failure) {
       phase.current = "ready";
       setState({ error: (failure as Error).message });
     }
   };
-  const reset = () => {
-    if (phase.current !== "done") return;
+  const reset = (applies: (done?: T) => boolean = () => true) => {
+    if (phase.current !== "done" || !applies(outcome.current)) return;
     phase.current = "ready";
     setState({});
   };

@@ -163,7 +163,7 @@ impl Coordinated {
     /// The group with its lag. `reset` is where a share group starts.
     pub(super) fn measure(self, logs: &Logs, reset: Option<Next>) -> Group {
         let Self { mut group, topics } = self;
-        let kind = group.kind();
+        let (kind, is_known) = (group.kind(), group.gap.is_none());
         // Members share all partitions of their topics. Who only commits may have chosen a few.
         let reads_all = kind == Kind::Streams
             || kind == Kind::Consumer && !group.listing.protocol_type.is_empty();
@@ -178,6 +178,9 @@ impl Coordinated {
                             mark.unfinished.map_or(0, |left| (log.end - offset - left).max(0));
                         Next::At { offset, finished }
                     });
+                    if at.is_none() && !is_known {
+                        return Err(Unknown::NoOffset);
+                    }
                     let next = at.or(without_offset).ok_or(Unknown::NotStarted)?;
                     Ok(Unread { offsets: next.offset(&log)..log.end, lag: next.lag(&log) })
                 }),

@@ -9,6 +9,7 @@ mod logs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use kalda_client::ErrorCode;
 use kalda_client::admin::{GroupListing, GroupMember, ResourceType};
 use kalda_client::{Admin, Error, Result};
 use kalda_model::{BrokerId, CollectTree as _, TopicPartition, Tree as _};
@@ -93,6 +94,9 @@ pub struct Unread {
     pub lag: i64,
 }
 
+/// A broker that runs responds to an empty call within this time.
+const PROBE: std::time::Duration = std::time::Duration::from_millis(500);
+
 /// Why the lag in a partition is unknown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, thiserror::Error)]
 pub enum Unknown {
@@ -105,6 +109,9 @@ pub enum Unknown {
     /// The user may describe the group, but not this topic.
     #[error("no right to describe the topic")]
     Forbidden,
+    /// The coordinator has not returned the offsets of the group.
+    #[error("the offset of the group is unknown")]
+    NoOffset,
     /// A share group has no start offset, and its settings do not tell where it will start.
     #[error("the group has not fetched yet")]
     NotStarted,
@@ -162,7 +169,10 @@ impl Group {
     pub fn why_unknown(&self) -> Option<String> {
         let mut by_cause = BTreeMap::<Unknown, Vec<&TopicPartition>>::new();
         for position in &self.positions {
-            if let Err(cause) = position.unread {
+            // The gap of the group says why.
+            if let Some(cause) =
+                position.unread.as_ref().err().copied().filter(|cause| *cause != Unknown::NoOffset)
+            {
                 by_cause.entry(cause).or_default().push(&position.partition);
             }
         }
@@ -222,6 +232,18 @@ async fn survey_listed(
             let listed = match only {
                 Some(group) => admin.find_group_at(node.id, &group).await.map(Vec::from_iter),
                 None => admin.list_groups_at(node.id).await,
+            };
+            // A broker can respond, and still wait for others before it lists its groups.
+            let listed = match listed {
+                Err(Error::Timeout(_))
+                    if admin.with_timeout(PROBE).query_kalda(node.id, "").await.is_ok() =>
+                {
+                    Err(Error::Api {
+                        code: ErrorCode::CoordinatorNotAvailable,
+                        message: "it cannot list its groups without the other brokers".to_owned(),
+                    })
+                }
+                listed => listed,
             };
             (listed, node)
         });

@@ -1,11 +1,9 @@
 //! `kalda acl`: the usual ACLs in a few words.
 
 use kalda_operations::access::{AddAcls, DeleteAcls, Entry};
-use kalda_operations::users::{filter_of, why_useless};
 use kalda_security::{
     Acl, CLUSTER_NAME, Host, Operation, PatternKind, Permission, Principal, ResourceKind,
 };
-use serde_json::json;
 
 use super::args::{dry_run, flag, json, operand, operands, option, yes};
 use super::{Command, Request};

@@ -12,7 +12,6 @@ use clap::Arg;
 use kalda_bucket::SystemBuckets;
 use kalda_client::Admin;
 use kalda_client::Client;
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_moves::locations::{Granting, ensure_allowed};
 use kalda_moves::schedule::{self, Awaited, Status, facts};
 use kalda_moves::{Keep, Repository, SaveOptions, Scope, Selection, Summary};

@@ -1,6 +1,5 @@
 //! `balance`, which Kafka does not have: shows the plan of the balancer and its effect, and sets its mode.
 
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_operations::Actor;
 use kalda_operations::settings::{Alter, Owner};
 use serde_json::Value;

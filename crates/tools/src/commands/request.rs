@@ -3,7 +3,7 @@
 use std::io::IsTerminal as _;
 
 use kalda_client::admin::{Operation as Right, ResourceKind};
-use kalda_client::{Admin, Client, Error, ErrorCode};
+use kalda_client::{Admin, Client};
 use kalda_operations::access::stored_acls;
 use kalda_operations::{Actor, Done, Effect, Named, Operation, Plan, Preview, Verdict};
 use serde_json::{Value, json};

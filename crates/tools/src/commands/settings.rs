@@ -3,17 +3,14 @@
 use std::collections::BTreeMap;
 
 use clap::Arg;
-use kalda_client::Admin;
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ConfigSource};
+use kalda_client::admin::{ConfigResource, ConfigSource};
 use kalda_model::Tree as _;
 use kalda_operations::settings::{Alter, Owner};
-use serde_json::Value;
 
 use super::Request;
 use super::args::{flag, option};
 use crate::failure::{Failure, Outcome};
 use crate::options::Format;
-use crate::output::complain;
 use crate::table::{cells, print_table};
 
 pub(super) fn config() -> Arg {

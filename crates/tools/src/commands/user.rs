@@ -1,6 +1,6 @@
 //! `kalda user`: the tool `users`, with a question before a user is deleted.
 
-use kalda_client::admin::{Operation, QuotaMatch, QuotaPart, Quotas, ResourceKind};
+use kalda_client::admin::{QuotaMatch, QuotaPart, Quotas};
 use kalda_client::{Admin, ErrorCode};
 use kalda_model::CollectTree as _;
 use kalda_operations::access::SetPassword;

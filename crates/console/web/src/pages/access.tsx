@@ -1,5 +1,4 @@
 // Users and ACLs.
-import { useState } from "preact/hooks";
 import { useData } from "../api";
 import { count, matches } from "../format";
 import { parameter, setQuery } from "../router";
@@ -16,13 +15,9 @@ interface Listed {
 export function Access() {
   const { data, error, reload } = useData<Listed>("/api/access");
   const [search, setSearch] = parameter("search");
-  const [report, setReport] = useState<string>();
   const command = useCommand();
   const tab = parameter("tab")[0] || "users";
-  const onDone: Done = (result) => {
-    setReport(result.report);
-    reload();
-  };
+  const onDone: Done = reload;
   return (
     <>
       <Header title="Access">
@@ -35,11 +30,6 @@ export function Access() {
         <>
           {!data.hasAuthorizer && <Problem>This cluster has no authorizer: every client that can connect may do everything.</Problem>}
           <Tabs all={Object.entries({ users: "Users", acls: "ACLs" })} current={tab} onPick={(tab) => setQuery({ tab }, "push")} />
-          {report && (
-            <p class="done" role="status">
-              {report}
-            </p>
-          )}
           <Card>{tab === "users" ? <Users data={data} search={search} onDone={onDone} /> : <Acls data={data} search={search} onDone={onDone} />}</Card>
           <Command of={command(tab === "users" ? "user list" : "acl list")} />
         </>

@@ -1,5 +1,5 @@
 // The forms that change users and ACLs.
-import { path, post, useData } from "../api";
+import { useData } from "../api";
 import { Action, Choice, Field, type Values } from "../form";
 import { many } from "../format";
 import { option, quoted, useSession } from "../ui";
@@ -10,7 +10,7 @@ export interface User {
   acls: number;
 }
 export type Acl = Record<"principal" | "permission" | "operation" | "resource" | "pattern" | "name" | "host", string>;
-export type Done = (result: { report?: string }) => void;
+export type Done = () => void;
 
 const ROLES = Object.entries({
   reader: "reader: consumes",
@@ -43,9 +43,8 @@ function roleCommands(verb: "create" | "alter", name: string, value: Values): st
   return verb === "create" ? [user, allow] : [allow];
 }
 
-function changeUser(action: string, name: string, value: Values, acls?: number) {
-  const role = { role: value("role"), prefix: prefix(value) || null, topic: topic(value) || null, group: group(value) || null };
-  return post<{ report?: string }>(path("users", action), { name, password: value("password"), acls, ...role });
+function grantOf(user: string, value: Values) {
+  return value("role") ? { user, role: value("role"), prefix: prefix(value) || null, topic: topic(value) || null, group: group(value) || null } : null;
 }
 
 function Role({ value, all }: { value: Values; all: string[][] }) {
@@ -80,7 +79,8 @@ export function AddUser({ onDone }: { onDone: Done }) {
       title="Add a user"
       verb="Add"
       kind="main"
-      send={(value) => changeUser("add", value("name"), value).then(onDone)}
+      operation={(value) => ({ kind: "addUser", name: value("name"), password: value("password"), grant: grantOf(value("name"), value) })}
+      onDone={onDone}
       command={(value) => roleCommands("create", value("name"), value)}
     >
       {(value) => (
@@ -99,24 +99,23 @@ export function AddUser({ onDone }: { onDone: Done }) {
 export function UserActions({ user, onDone }: { user: User; onDone: Done }) {
   const { name, mechanisms } = user;
   const isOwn = useSession().user === name;
-  const send = (action: string) => (value: Values) => changeUser(action, name, value, user.acls).then(onDone);
+  const addRole = (value: Values) => ({ kind: "addAcls", grant: grantOf(name, value) });
+  const setPassword = (value: Values) => ({ kind: "setPassword", name, password: value("password") });
   const grant = (value: Values) => roleCommands("alter", name, value);
   const password = () => `user alter ${quoted(name)} --password-file password.txt`;
   const remove = () => `user delete ${quoted(name)}`;
   return (
     <>
-      <Action title={`Add role for ${name}`} label="Add role" kind="plain" verb="Add" start={{ role: "reader" }} send={send("grant")} command={grant}>
+      <Action title={`Add role for ${name}`} label="Add role" kind="plain" verb="Add" start={{ role: "reader" }} operation={addRole} onDone={onDone} command={grant}>
         {(value) => <Role value={value} all={ROLES} />}
       </Action>
       {mechanisms.length > 0 && (
-        <Action title={`Password of ${name}`} label="Password" kind="plain" verb="Save" send={send("password")} command={password}>
+        <Action title={`Password of ${name}`} label="Password" kind="plain" verb="Save" operation={setPassword} onDone={onDone} command={password}>
           {() => <Field name="password" label="New password" />}
         </Action>
       )}
       {!isOwn && (
-        <Action title={`Remove ${name}`} label="Remove" kind="plain" verb="Remove" isDangerous send={send("remove")} command={remove}>
-          {() => <p>This removes the password, the quotas and {many(user.acls, "ACL")} of the user. Its clients stop working at once.</p>}
-        </Action>
+        <Action title={`Remove ${name}`} label="Remove" kind="plain" verb="Remove" isDangerous isPlannedAtOnce operation={() => ({ kind: "deleteUser", name })} onDone={onDone} command={remove} />
       )}
     </>
   );
@@ -168,7 +167,8 @@ export function AddAcl({ onDone }: { onDone: Done }) {
       verb="Add"
       kind="main"
       start={{ permission: "ALLOW", operation: "READ", resource: "TOPIC" }}
-      send={(value) => post<object>(path("acls", "add"), aclOf(value)).then(onDone)}
+      operation={(value) => ({ kind: "addAcls", acls: [aclOf(value)] })}
+      onDone={onDone}
       command={(value) => aclCommand(aclOf(value), "add")}
     >
       {(value) => (
@@ -197,10 +197,10 @@ export function RemoveAcl({ acl, onDone }: { acl: Acl; onDone: Done }) {
       kind="plain"
       verb="Remove"
       isDangerous
-      send={() => post<object>(path("acls", "remove"), acl).then(onDone)}
+      isPlannedAtOnce
+      operation={() => ({ kind: "deleteAcls", acls: [acl] })}
+      onDone={onDone}
       command={() => aclCommand(acl, "remove")}
-    >
-      {() => <p>The change applies to the next request of {acl.principal}.</p>}
-    </Action>
+    />
   );
 }

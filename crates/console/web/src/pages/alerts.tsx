@@ -80,7 +80,7 @@ function OfRule({ all }: { all: Alert[] }) {
   const badge = <Badge tone={worst.isCritical ? "bad" : "warn"}>{worst.isCritical ? "critical" : "warning"}</Badge>;
   const link = (alert: Alert) => (
     <a href={cause(alert.subject)} style="white-space: normal">
-      {alert.text[0]!.toUpperCase() + alert.text.slice(1)}
+      {(alert.text[0]!.toUpperCase() + alert.text.slice(1)).split("`").map((part, at) => (at % 2 ? <code>{part}</code> : part))}
       {!OF_CLUSTER.includes(alert.rule) && ` (broker ${alert.node})`}
     </a>
   );

@@ -3,6 +3,7 @@ import { History } from "../chart";
 import { brief, bytes, count, duration } from "../format";
 import { Badge, Card, Command, Header, Meter, Table, type Tone, Waiting, useCommand } from "../ui";
 import { Alerts } from "./alerts";
+import { HangingNotice } from "./transactions";
 
 interface Directory {
   path: string;
@@ -42,7 +43,7 @@ const STATES = { up: ["good", "up"], fenced: ["bad", "down"], unreachable: ["bad
 
 /** The verdicts of `kalda cluster health`. */
 const VERDICTS = {
-  healthy: ["good", "Everything is available"],
+  healthy: ["good", "All brokers and partitions are available"],
   degraded: ["warn", "The cluster is degraded"],
   unknown: ["quiet", "The health is unknown"],
   unavailable: ["bad", "Parts of the cluster are unavailable"],
@@ -124,8 +125,10 @@ function Health({ data }: { data: Overview }) {
               {name}
             </a>
           ))}
+          {affected.length > 12 && <span class="dim">and more</span>}
         </div>
       )}
+      <HangingNotice />
     </section>
   );
 }

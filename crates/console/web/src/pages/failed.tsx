@@ -1,6 +1,7 @@
 import { path, useData } from "../api";
+import { Action } from "../form";
 import { count, many, time } from "../format";
-import { Card, Command, Problem, Table, Waiting, quoted, useCommand } from "../ui";
+import { Card, Command, Problem, Table, Waiting, quoted, useCommand, useSession } from "../ui";
 import { recordAt } from "./groups";
 
 interface FailedRecord {
@@ -21,13 +22,28 @@ interface FailedRecords {
 }
 
 /** The records that a share group has given up on. */
-export function Failed({ group }: { group: string }) {
-  const { data, error } = useData<FailedRecords>(path("groups", group, "failed"));
+export function Failed({ group, mayChange }: { group: string; mayChange: boolean }) {
+  const { data, error, reload } = useData<FailedRecords>(path("groups", group, "failed"));
   const command = useCommand();
+  const { allowsChanges } = useSession();
+  const settle = (verb: "Retry" | "Drop") => (
+    <Action
+      title={`${verb} the failed records`}
+      label={verb}
+      verb={verb}
+      isDangerous={verb === "Drop"}
+      isPlannedAtOnce
+      operation={() => ({ kind: "settleFailed", group, isRetry: verb === "Retry" })}
+      onDone={reload}
+      command={() => `queue ${verb.toLowerCase()} ${quoted(group)}`}
+    >
+      {() => verb === "Retry" && <p>No other group gets them again.</p>}
+    </Action>
+  );
   if (!data) return error ? <Waiting error={error} /> : null;
   if (!data.count && !data.gaps.length) return null;
   return (
-    <Card title="Failed records">
+    <Card title="Failed records" extra={allowsChanges && mayChange && <span class="actions">{[settle("Retry"), settle("Drop")]}</span>}>
       {data.gaps.length > 0 && <Problem>The list is incomplete: {data.gaps.join("; ")}.</Problem>}
       {data.whyUnread && <Problem>Keys and values are missing: {data.whyUnread}</Problem>}
       {data.count > data.records.length && (
@@ -39,8 +55,8 @@ export function Failed({ group }: { group: string }) {
         rows={data.records}
         id={(record) => `${record.topic}-${record.partition}-${record.offset}`}
         columns={[
-          { name: "Topic", cell: (record) => record.topic },
-          { name: "Partition", right: true, cell: (record) => record.partition },
+          { name: "Topic", wide: true, cell: (record) => record.topic },
+          { name: "Partition", right: true, wide: true, cell: (record) => record.partition },
           {
             name: "Offset",
             right: true,
@@ -51,7 +67,7 @@ export function Failed({ group }: { group: string }) {
               </a>
             ),
           },
-          { name: "Attempts", right: true, cell: (record) => record.attempts },
+          { name: "Attempts", right: true, wide: true, cell: (record) => record.attempts },
           { name: "Failed", wide: true, sort: (record) => record.failedAt, cell: (record) => time(record.failedAt) },
           { name: "Key", value: (record) => record.content?.key ?? null, cell: (record) => <Content text={record.content?.key} /> },
           {

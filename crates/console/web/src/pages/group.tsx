@@ -1,4 +1,4 @@
-import { path, post, useData } from "../api";
+import { useData } from "../api";
 import { openDialog } from "../dialog";
 import { History } from "../chart";
 import { Action } from "../form";
@@ -48,7 +48,7 @@ export function Group({ name }: { name: string }) {
   return (
     <>
       <Header title={name} up={["Groups", "/groups"]}>
-        {!isShared && (
+        {!isShared && data?.allowed.includes("READ") !== false && (
           <button type="button" disabled={!data} onClick={() => openDialog((close) => <Reset first={data!} onMoved={reload} onClose={close} />)}>
             Move offsets
           </button>
@@ -71,7 +71,7 @@ export function Group({ name }: { name: string }) {
               ["Time behind", history.age, (value) => duration(value * 1000)],
             ]}
           />
-          {isShared && <Failed group={name} />}
+          {isShared && <Failed group={name} mayChange={data.allowed.includes("READ")} />}
           <Positions group={data} />
           <Members group={data} />
           <Command of={command(`group describe ${quoted(name)}`)} />
@@ -82,27 +82,17 @@ export function Group({ name }: { name: string }) {
 }
 
 function DeleteGroup({ group }: { group: Described }) {
-  const topics = [...new Set(group.partitions.map((it) => it.topic))];
-  const named = topics.length > 5 ? many(topics.length, "topic") : topics.join(", ");
   return (
     <Action
       title="Delete the group"
       verb="Delete"
       isDangerous
-      isReady={() => group.members.length === 0}
-      send={() => post(path("groups", group.id, "delete")).then(() => go("/groups"))}
+      isPlannedAtOnce
+      operation={() => ({ kind: "deleteGroups", group: group.id })}
+      onDone={() => go("/groups")}
       command={() => `group delete ${quoted(group.id)}`}
     >
-      {() => (
-        <>
-          <p>
-            This deletes <strong>{group.id}</strong> and all its offsets{named && ` in ${named}`}. It cannot be undone. If its consumers start again, they
-            skip or repeat records, as <code>{group.type === "share" && "share."}auto.offset.reset</code> says.
-          </p>
-          {group.type === "streams" && <p>The internal topics of the application stay.</p>}
-          {group.members.length > 0 && <Problem>The group has {many(group.members.length, "member")}. Stop its consumers first.</Problem>}
-        </>
-      )}
+      {() => group.type === "streams" && <p>The internal topics of the application stay.</p>}
     </Action>
   );
 }
@@ -130,7 +120,7 @@ function Positions({ group }: { group: Described }) {
             value: (it) => it.next ?? it.offset,
             cell: (it) => (
               <>
-                {it.offset == null && <small class="dim">{group.type === "share" ? "not started " : "no commit "}</small>}
+                {it.offset == null && !it.whyUnknown && <small class="dim">{group.type === "share" ? "not started " : "no commit "}</small>}
                 {it.lag && it.next != null ? (
                   <a class="link" href={recordAt({ ...it, offset: it.next })} title="Show this record">
                     {count(it.next)}

@@ -23,6 +23,8 @@ interface Listed extends Lagging {
   members: number | null;
   /** Its position in the partition where it is furthest behind. */
   worst: At | null;
+  /** The failed records of a queue. */
+  failed: number | null;
 }
 
 export type GroupType = "consumer" | "share" | "streams";
@@ -90,7 +92,7 @@ export function GroupList({ topic = "" }: { topic?: string }) {
   if (!data.isLagComplete && !isHuge) setHuge(true);
   if (!data.groups.length && !data.gaps.length && !isHuge) {
     const hint = "A consumer with a group.id creates one.";
-    return topic ? <Empty title="No group has offsets in this topic">{hint}</Empty> : <NoneVisible what="groups">{hint}</NoneVisible>;
+    return topic ? <Empty title="No group that you may see has offsets in this topic">{hint}</Empty> : <NoneVisible what="groups">{hint}</NoneVisible>;
   }
   return (
     <>
@@ -124,7 +126,11 @@ export function GroupList({ topic = "" }: { topic?: string }) {
               // An unknown lag may be the largest.
               sort: (group) => (group.whyUnknown ? Number.MAX_SAFE_INTEGER : (group.lag ?? -1)),
               value: (group) => group.lag,
-              cell: (group) => <Lag group={group} />,
+              cell: (group) => (
+                <>
+                  {!!group.failed && <Badge tone="warn">{count(group.failed)} failed</Badge>} <Lag group={group} />
+                </>
+              ),
             },
           ]}
         />

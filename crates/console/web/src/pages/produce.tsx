@@ -41,7 +41,7 @@ export function Produce({ to, onSent, onClose }: { to: Described; onSent: () => 
   const same = `printf '%s\\n' ${quoted(oneLine)} | ${command(`produce ${quoted(topic)}${options.join("")}${withSchema}`)}`;
   return (
     <Dialog title={`Produce to ${topic}`} isDone={!!sent} onClose={onClose}>
-      <form class="fields" onSubmit={submit} onInput={reset}>
+      <form class="fields" onSubmit={submit} onInput={() => reset()}>
         <div class="row">
           <label>
             Key

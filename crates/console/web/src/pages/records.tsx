@@ -91,6 +91,11 @@ export function Records({ of, changes, query }: { of: Described; changes: number
       <Card>
         <div class="found">
           <Status search={search} progress={progress} shown={records.length} isBusy={isBusy} onStop={stop} />
+          {search.live && !isBusy && (
+            <button type="button" class="plain" onClick={() => setTurn(turn + 1)}>
+              Resume
+            </button>
+          )}
           {records.length > 1 && !isBusy && <Resend topic={of} records={records} label={isComplete ? "Send all again" : `Send these ${count(records.length)} again`} />}
           {records.length > 0 && <Download name={topic} rows={rows} />}
         </div>
@@ -152,6 +157,7 @@ function Status({ search, progress, shown, isBusy, onStop }: { search: Search; p
           {(search.q || search.key) && <span class="dim">{read}</span>}
           {!progress.end && <Badge tone="warn">The search has not finished.</Badge>}
           {progress.end === "budget" && <Badge tone="warn">Stopped at the limit for one search. Start later, or pick a partition.</Badge>}
+          {progress.end === "limit" && shown >= 1000 && <Badge tone="warn">There are more. A download has all of them.</Badge>}
           {progress.end === "limit" && shown < 1000 && (
             <button type="button" class="plain" onClick={() => setQuery({ limit: String(Math.min(1000, Number(search.limit) * 4)) })}>
               Show more

@@ -1,5 +1,5 @@
 // Sends records again. The node copies the originals, so binary data and headers stay as they are.
-import { useContext, useState } from "preact/hooks";
+import { useContext, useEffect, useState } from "preact/hooks";
 import { path, post } from "../api";
 import { openDialog } from "../dialog";
 import { many } from "../format";
@@ -26,7 +26,7 @@ export function Resend({ topic, records, label }: { topic: Source; records: Reco
   const kind = useContext(KindContext);
   if (!useSession().allowsChanges) return null;
   // A dead letter goes back to the topic of its record.
-  const targets = new Set(records.map((record) => record.origin?.topic ?? (kind?.obstacles.produce ? "" : topic.name)));
+  const targets = new Set(records.map((record) => record.origin?.topic ?? springTopic(record) ?? (kind?.obstacles.produce ? "" : topic.name)));
   const target = targets.size === 1 ? [...targets][0]! : "";
   // The dialog keeps the records of the moment when it was opened.
   const open = () => openDialog((close) => <Form topic={topic} target={target} records={records} onClose={close} />);
@@ -37,10 +37,15 @@ export function Resend({ topic, records, label }: { topic: Source; records: Reco
   );
 }
 
+/** The topic that a dead letter of Spring for Apache Kafka names. */
+function springTopic(record: Record): string | undefined {
+  return record.headers.find(([name]) => name === "kafka_dlt-original-topic")?.[1]?.text;
+}
+
 /** The text of a key or a value, if a changed text can replace it. */
 function editable(data: Data | null | undefined): string | undefined {
   if (data === null) return "";
-  return data && !data.isCut && !data.schema ? data.text : undefined;
+  return data && !data.isCut ? data.text : undefined;
 }
 
 /** A text area has only LF. The parts that an edit leaves alone keep their line ends, and new lines get the usual one. */
@@ -64,9 +69,20 @@ function Form({ topic, target, records, onClose }: { topic: Source; target: stri
   const edited = Object.keys(edits) as Side[];
   const encoding = useEncoding(edited.length ? to.trim() : "");
   const lacksCopy = only?.origin?.hasCopy === false;
+  // The node finds the record for which such a letter stands.
+  const [original, setOriginal] = useState<{ record?: Record; error?: string }>({});
+  useEffect(() => {
+    if (!lacksCopy) return;
+    const body = { id: topic.id, records: [[only.partition, only.offset]], to: target, isPreview: true };
+    post<Record>(path("topics", topic.name, "resend"), body).then(
+      (record) => setOriginal({ record }),
+      (failure: Error) => setOriginal({ error: failure.message }),
+    );
+  }, []);
+  const shown = lacksCopy ? original.record : only;
   // A field of one line would drop the line breaks of a key.
-  const key = lacksCopy || /[\r\n]/.test(only?.key?.text ?? "") ? undefined : editable(only?.key);
-  const value = lacksCopy ? undefined : editable(only?.value);
+  const key = /[\r\n]/.test(shown?.key?.text ?? "") ? undefined : editable(shown?.key);
+  const value = editable(shown?.value);
   const edit = (name: "key" | "value", text: string, original: string) => {
     const { [name]: _, ...others } = edits;
     setEdits(text === original ? others : { ...others, [name]: text });
@@ -80,7 +96,7 @@ function Form({ topic, target, records, onClose }: { topic: Source; target: stri
   const first = done?.sent[0];
   return (
     <Dialog title={`Send ${many(records.length, "record")} again`} isDone={!!done} onClose={onClose}>
-      <form class="fields" onSubmit={submit} onInput={reset}>
+      <form class="fields" onSubmit={submit} onInput={() => reset()}>
         <label>
           To topic
           <input value={to} required spellcheck={false} onInput={(event) => setTo(event.currentTarget.value)} />
@@ -102,6 +118,7 @@ function Form({ topic, target, records, onClose }: { topic: Source; target: stri
             />
           </label>
         )}
+        {original.error && !error && <Problem>{original.error}</Problem>}
         {edited.map(encoding.field)}
         {!error && encoding.problem}
         <p class="dim">

@@ -1,14 +1,15 @@
 // Moves the offsets of a group. The preview shows the change; applying commits exactly what it shows.
 import { useEffect, useState } from "preact/hooks";
-import { type Failure, RETRY_MS, path, post, useData } from "../api";
+import { type Failure, RETRY_MS, useData } from "../api";
 import { count, many } from "../format";
 import { useChange } from "../once";
+import { Applied, type Plan, Planned, apply, planOf } from "../plan";
 import { Command, Dialog, Problem, Table, quoted, useCommand, useSession } from "../ui";
 import { fromField } from "../zone";
 import type { Described } from "./group";
 
 interface Change {
-  topic: string;
+  topic: { name: string };
   partition: number;
   current: number | null;
   new: number;
@@ -31,17 +32,17 @@ export function Reset({ first, onMoved, onClose }: { first: Described; onMoved: 
   const [partition, setPartition] = useState("");
   const [kind, setKind] = useState<Kind>("earliest");
   const [value, setValue] = useState("");
-  const [changes, setChanges] = useState<Change[]>();
+  const [plan, setPlan] = useState<Plan>();
+  const changes = plan?.operation.moves as Change[] | undefined;
   const [error, setError] = useState<string>();
   const [turn, setTurn] = useState(0);
-  const applying = useChange(() => {
-    const offsets = changes!.map((it) => ({ topic: it.topic, partition: it.partition, current: it.current, offset: it.new }));
-    return post<{ changed: number }>(path("groups", group.id, "offsets"), offsets).catch((failure: Error) => {
+  const applying = useChange(() =>
+    apply(plan!).catch((failure: Error) => {
       setTurn(turn + 1);
       throw failure;
-    });
-  });
-  const done = applying.done?.changed;
+    }),
+  );
+  const { done } = applying;
   useEffect(() => void (done === undefined || onMoved()), [done]);
   const isActive = group.state !== "Empty" && group.state !== "Dead";
   const session = useSession();
@@ -51,17 +52,17 @@ export function Reset({ first, onMoved, onClose }: { first: Described; onMoved: 
   useEffect(() => {
     let isCurrent = true;
     let timer: number | undefined;
-    setChanges(undefined);
+    setPlan(undefined);
     setError(undefined);
     applying.reset();
     if (isComplete) {
       const to = kind === "earliest" || kind === "latest" ? { kind } : { kind, value: number };
-      const wanted = { topic: topic || null, partition: partition ? Number(partition) : null, to };
+      const scopes = topic ? [{ topic: { name: topic }, partitions: partition ? [Number(partition)] : null }] : [];
       const ask = (): Promise<void> =>
-        post<{ offsets: Change[] }>(path("groups", group.id, "preview"), wanted).then(
-          (preview) => {
+        planOf({ kind: "seek", group: group.id, scopes, to }).then(
+          (planned) => {
             if (!isCurrent) return;
-            setChanges(preview.offsets);
+            setPlan(planned);
             setError(undefined);
           },
           ({ status, message }: Failure) => {
@@ -77,9 +78,8 @@ export function Reset({ first, onMoved, onClose }: { first: Described; onMoved: 
       isCurrent = false;
       clearTimeout(timer);
     };
-    // The members commit when they leave.
-  }, [topic, partition, kind, value, turn, done === undefined && isActive]);
-  const mustStop = isActive && group.type !== "consumer";
+    // Only the user starts the next move. The members leave and rejoin because of this one.
+  }, [topic, partition, kind, value, turn]);
   const option = {
     earliest: "start",
     latest: "end",
@@ -90,7 +90,7 @@ export function Reset({ first, onMoved, onClose }: { first: Described; onMoved: 
   const scope = topic && ` --topic ${quoted(partition ? `${topic}:${partition}` : topic)}`;
   return (
     <Dialog title={`Move the offsets of ${group.id}`} isDone={done !== undefined} onClose={onClose}>
-      <div class="fields">
+      <form class="fields" onSubmit={applying.submit} onKeyDown={submitFromChoice}>
         <div class="row">
           <label>
             Topic
@@ -135,36 +135,40 @@ export function Reset({ first, onMoved, onClose }: { first: Described; onMoved: 
           )}
         </div>
         {changes && <Preview changes={changes} group={group} />}
+        {plan && !done && <Planned plan={{ ...plan, effects: [], losses: [], undo: [] }} />}
         {[error, applying.error].map((why) => why && <Problem>{why}</Problem>)}
-        {done !== undefined && (
-          <p class="done" role="status">
-            {many(done, "partition")} changed.
-          </p>
-        )}
+        {applying.isBusy && isActive && <p class="dim">Waiting for the members to rejoin…</p>}
+        {done && <Applied done={done} />}
         <Command of={command(`group seek ${quoted(group.id)}${scope} --to=${option}`)} />
         <div class="buttons">
-          {isActive && <small>{mustStop ? "Stop the members first: their state would not fit the new offsets." : "The members will rejoin the group."}</small>}
           {!session.allowsChanges && <small>The console is read-only. The command above does the same.</small>}
-          <button type="button" class="main" disabled={!changes?.length || mustStop || !session.allowsChanges || done !== undefined} onClick={applying.submit}>
+          <button class="main" aria-busy={applying.isBusy} aria-disabled={!!done} disabled={!plan || plan.verdict === "forbidden" || !session.allowsChanges}>
             Apply
           </button>
         </div>
-      </div>
+      </form>
     </Dialog>
   );
 }
 
+/** Browsers submit a form by Enter only from a field for text. */
+function submitFromChoice(event: KeyboardEvent) {
+  if (event.key !== "Enter" || !(event.target instanceof HTMLSelectElement)) return;
+  event.preventDefault();
+  event.target.form?.querySelector<HTMLButtonElement>("button.main")?.click();
+}
+
 function Preview({ changes, group }: { changes: Change[]; group: Described }) {
-  const moved = new Set(changes.map((it) => `${it.topic} ${it.partition}`));
+  const moved = new Set(changes.map((it) => `${it.topic.name} ${it.partition}`));
   const others = group.partitions.filter((it) => !moved.has(`${it.topic} ${it.partition}`)).map((it) => it.lag);
   const sum = [...changes.map((it) => it.end - it.new), ...others].reduce((sum: number, lag) => sum + (lag ?? 0), 0);
   return (
     <div class="preview">
       <Table
         rows={changes}
-        id={(it) => `${it.topic}-${it.partition}`}
+        id={(it) => `${it.topic.name}-${it.partition}`}
         columns={[
-          { name: "Partition", cell: (it) => `${it.topic}-${it.partition}` },
+          { name: "Partition", cell: (it) => `${it.topic.name}-${it.partition}` },
           { name: "Now", right: true, cell: (it) => count(it.current) },
           { name: "New", right: true, cell: (it) => <strong>{count(it.new)}</strong> },
           {

@@ -142,8 +142,19 @@ function Changes({ before, now }: { before: Version; now: Version }) {
   );
 }
 
+/** What a user has typed, by subject. It outlasts a new version from another client. */
+const drafts = new Map<string, string>();
+
 function Trial({ subject, from, onRegistered }: { subject: string; from: Version; onRegistered: (version: number) => void }) {
-  const [schema, setSchema] = useState(() => indented(from));
+  const [schema, setSchema] = useState(() => drafts.get(subject) ?? indented(from));
+  const type = (text: string) => {
+    drafts.set(subject, text);
+    setSchema(text);
+  };
+  const registered = (version: number) => {
+    drafts.delete(subject);
+    onRegistered(version);
+  };
   const [result, setResult] = useState<{ schema: string; isCompatible: boolean; reasons: string[] }>();
   const session = useSession();
   const body = { schema, schemaType: from.schemaType, references: from.references };
@@ -160,12 +171,12 @@ function Trial({ subject, from, onRegistered }: { subject: string; from: Version
   return (
     <Card title="Try a change">
       <form class="schema" onSubmit={check}>
-        <textarea aria-label="Changed schema" rows={14} spellcheck={false} value={schema} onInput={(event) => setSchema(event.currentTarget.value)} />
+        <textarea aria-label="Changed schema" rows={14} spellcheck={false} value={schema} onInput={(event) => type(event.currentTarget.value)} />
         {current?.reasons.map((reason) => <Problem>{reason}</Problem>)}
         <div class="actions">
           <button type="submit">Check compatibility</button>
           {session.allowsChanges && (
-            <button type="button" class="main" disabled={schema === indented(from)} onClick={() => register(subject, body).then(onRegistered, refused)}>
+            <button type="button" class="main" disabled={schema === indented(from)} onClick={() => register(subject, body).then(registered, refused)}>
               Register as a new version
             </button>
           )}

@@ -77,8 +77,8 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
         {tab === "groups" && <GroupFilters />}
         {data && tab === "partitions" && takes("grow") && <AddPartitions topic={data} onDone={reload} />}
         {data && tab === "settings" && may("ALTER_CONFIGS") && <ChangeSetting topic={data} onDone={reload} />}
-        {data && tab === "settings" && takes("empty") && <EmptyTopic topic={data} kind={kind!} onDone={emptied} />}
-        {data && tab === "settings" && takes("delete") && <DeleteTopic topic={data} kind={kind!} />}
+        {data && tab === "settings" && takes("empty") && <EmptyTopic topic={data} onDone={emptied} />}
+        {data && tab === "settings" && takes("delete") && <DeleteTopic topic={data} />}
         {tab !== "groups" && takes("produce") && (
           <button type="button" class="main" onClick={() => openDialog((close) => <Produce to={data!} onSent={reload} onClose={close} />)}>
             Produce a record

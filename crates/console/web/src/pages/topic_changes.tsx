@@ -1,12 +1,12 @@
 // The forms that create, change and delete a topic.
-import { path, post } from "../api";
 import { Action, Field, type Values } from "../form";
 import { go, to } from "../router";
 import { option, quoted } from "../ui";
-import type { Kind } from "./kind";
 import type { Described } from "./topic";
 
 type OfTopic = { topic: Described; onDone: () => void };
+
+const named = ({ name, id }: { name: string; id: string }) => ({ name, id });
 
 /** Lines with `name=value`. */
 function pairs(value: Values): [string, string][] {
@@ -15,16 +15,15 @@ function pairs(value: Values): [string, string][] {
 }
 
 export function CreateTopic() {
-  const send = async (value: Values) => {
+  const operation = (value: Values) => {
     const [partitions, replicas] = ["partitions", "replicas"].map((name) => Number(value(name)) || null);
-    await post(path("topics"), { name: value("name"), partitions, replicas, settings: Object.fromEntries(pairs(value)) });
-    go(to("topics", value("name")));
+    return { kind: "createTopics", topics: [{ name: value("name"), partitions, replicas, settings: Object.fromEntries(pairs(value)) }] };
   };
   const command = (value: Values) =>
     `topic create ${quoted(value("name"))}${option("partitions", value("partitions"))}${option("replicas", value("replicas"))}` +
     pairs(value).map((pair) => option("config", pair.join("="))).join("");
   return (
-    <Action title="Create a topic" verb="Create" kind="main" send={send} command={command}>
+    <Action title="Create a topic" verb="Create" kind="main" operation={operation} onDone={(value) => go(to("topics", value("name")))} command={command}>
       {() => (
         <>
           <Field name="name" label="Name" />
@@ -48,7 +47,8 @@ export function ChangeSetting({ topic, onDone }: OfTopic) {
     <Action
       title="Change a setting"
       verb="Save"
-      send={(value) => post(path("topics", topic.name, "settings"), { id: topic.id, values: { [value("name")]: value("value") || null } }).then(onDone)}
+      operation={(value) => ({ kind: "alter", owner: { topic: named(topic) }, values: { [value("name")]: value("value") || null } })}
+      onDone={onDone}
       command={(value) => `topic alter ${quoted(topic.name)}${change(value("name"), value("value"))}`}
     >
       {() => (
@@ -69,7 +69,8 @@ export function AddPartitions({ topic, onDone }: OfTopic) {
     <Action
       title="Add partitions"
       verb="Add"
-      send={(value) => post(path("topics", topic.name, "partitions"), { id: topic.id, partitions: Number(value("count")) }).then(onDone)}
+      operation={(value) => ({ kind: "alter", owner: { topic: named(topic) }, partitions: Number(value("count")) })}
+      onDone={onDone}
       command={(value) => `topic alter ${quoted(topic.name)}${option("partitions", value("count"))}`}
     >
       {() => (
@@ -82,51 +83,36 @@ export function AddPartitions({ topic, onDone }: OfTopic) {
   );
 }
 
-export function EmptyTopic({ topic, kind, onDone }: OfTopic & { kind: Kind }) {
+const confirmation = () => <Field name="name" label="Type the name of the topic" />;
+
+export function EmptyTopic({ topic, onDone }: OfTopic) {
   return (
     <Action
       title="Empty the topic"
       verb="Empty"
       isDangerous
+      isPlannedAtOnce
       isReady={(value) => value("name") === topic.name}
-      send={() => post(path("topics", topic.name, "empty"), { id: topic.id }).then(onDone)}
+      operation={() => ({ kind: "empty", topic: named(topic) })}
+      onDone={onDone}
       command={() => `topic empty ${quoted(topic.name)}`}
-    >
-      {() => (
-        <>
-          <p>
-            This deletes all records of <strong>{topic.name}</strong>, also those that no group has read. It cannot be undone. The settings and the
-            offsets stay.
-          </p>
-          {kind.views.length > 0 && <p>Its views lose the records, too: {kind.views.join(", ")}.</p>}
-          {kind.labels.includes("iceberg") && <p>Its Iceberg table keeps its rows.</p>}
-          <Field name="name" label="Type the name of the topic" />
-        </>
-      )}
-    </Action>
+      children={confirmation}
+    />
   );
 }
 
-export function DeleteTopic({ topic, kind }: { topic: Described; kind: Kind }) {
+export function DeleteTopic({ topic }: { topic: Described }) {
   return (
     <Action
       title="Delete the topic"
       verb="Delete"
       isDangerous
+      isPlannedAtOnce
       isReady={(value) => value("name") === topic.name}
-      send={() => post(path("topics", topic.name, "delete"), { id: topic.id }).then(() => go("/topics"))}
+      operation={() => ({ kind: "deleteTopics", topics: [named(topic)] })}
+      onDone={() => go("/topics")}
       command={() => `topic delete ${quoted(topic.name)}`}
-    >
-      {() => (
-        <>
-          <p>
-            This deletes {kind.source ? "the view" : "all records of"} <strong>{topic.name}</strong> and the offsets of its groups. It cannot be undone.
-          </p>
-          {kind.source ? <p>The records stay in {kind.source}.</p> : kind.labels.includes("mirrored") && <p>The mirror copies the topic again, if its source still has it.</p>}
-          {kind.labels.includes("iceberg") && <p>Its Iceberg table keeps its rows.</p>}
-          <Field name="name" label="Type the name of the topic" />
-        </>
-      )}
-    </Action>
+      children={confirmation}
+    />
   );
 }

@@ -3,6 +3,7 @@ import { ago, bytes, count, many, matches } from "../format";
 import { parameter, to } from "../router";
 import { Badge, Card, Command, Filter, Header, Problem, Search, Table, Waiting, useCommand, useSession } from "../ui";
 import { NoneVisible } from "./identity";
+import { DeletedTopics } from "./deleted";
 import { Labels, type Summary, TopicLink } from "./kind";
 import { CreateTopic } from "./topic_changes";
 
@@ -18,6 +19,8 @@ interface Listed {
   underReplicated: number;
   size: number | null;
   lastWrite: number | null;
+  /** Known only while the page looks for empty topics. */
+  isEmpty: boolean | null;
   /** For how long it is certain to have had no reader or writer, and for how long none is known. */
   unusedMs: number | null;
   idleMs: number | null;
@@ -35,15 +38,15 @@ const STATES: [string, string, (topic: Listed) => boolean][] = [
   ["", "Any state", () => true],
   ["leaderless", "Without a leader", (topic) => topic.leaderless > 0],
   ["under-replicated", "Under-replicated", (topic) => topic.underReplicated > 0],
-  ["empty", "Without records", (topic) => topic.size === 0],
+  ["empty", "Without records", (topic) => topic.isEmpty ?? topic.size === 0],
   ...UNUSED.map(([id, words, hours]): (typeof STATES)[0] => [`unused-${id}`, `Unused for ${words}`, (topic) => (topic.unusedMs ?? 0) >= hours * 3_600_000]),
 ];
 
 export function Topics() {
-  const { data, error } = useData<{ topics: Listed[]; unknown: string[] }>("/api/topics");
+  const [state] = parameter("state");
+  const { data, error } = useData<{ topics: Listed[]; unknown: string[] }>(state === "empty" ? "/api/topics?offsets=1" : "/api/topics");
   const [search, setSearch] = parameter("search");
   const [showsInternal, setShowsInternal] = parameter("internal");
-  const [state] = parameter("state");
   const session = useSession();
   const command = useCommand();
   const all = data?.topics.filter((topic) => showsInternal || !topic.isInternal) ?? [];
@@ -134,6 +137,7 @@ export function Topics() {
           <Command of={command(period ? `topic list --unused ${period}` : "topic list")} />
         </>
       )}
+      <DeletedTopics />
     </>
   );
 }

@@ -1,5 +1,5 @@
-import { useState } from "preact/hooks";
-import { post, useData } from "../api";
+import { useData } from "../api";
+import { Action } from "../form";
 import { count, duration, many } from "../format";
 import { Badge, Card, Command, Empty, Header, Problem, Table, Waiting, quoted, useCommand, useSession } from "../ui";
 
@@ -35,7 +35,7 @@ export function Transactions() {
           {!data.hasAllCoordinators && <Problem>Transactions may be missing: partitions of __transaction_state have no leader.</Problem>}
           {data.more > 0 && <Problem>{count(data.more)} more are open. The command below lists all.</Problem>}
           {data.open.length === 0 ? (
-            data.hasAllCoordinators && <Empty title="No transaction is open" />
+            data.hasAllCoordinators && <Empty title="No coordinator knows an open transaction" />
           ) : (
             <Table
               rows={data.open}
@@ -56,29 +56,30 @@ export function Transactions() {
   );
 }
 
-/** Looks at every partition, so only on request. */
+/** The search looks at every partition, so it is rare. */
+function useHanging() {
+  return useData<{ hanging: Hanging[]; gaps: string[] }>("/api/transactions?hanging=1", 120);
+}
+
+/** For the page of the cluster. */
+export function HangingNotice() {
+  const hanging = useHanging().data?.hanging.length;
+  if (!hanging) return null;
+  return (
+    <Problem>
+      {many(hanging, "hanging transaction")}: consumers of committed records wait. <a href="/transactions">Show them</a>
+    </Problem>
+  );
+}
+
 function HangingOnes() {
-  const [isWanted, setWanted] = useState(false);
-  const { data, error, reload } = useData<{ hanging: Hanging[]; gaps: string[] }>(isWanted ? "/api/transactions?hanging=1" : null, 0);
-  const [failure, setFailure] = useState<string>();
+  const { data, error, reload } = useHanging();
   const session = useSession();
   const command = useCommand();
-  // After the first click of a double click, another row can be under the pointer.
-  const abort = (click: MouseEvent, it: Hanging) => {
-    if (click.detail > 1) return;
-    setFailure(undefined);
-    post("/api/transactions/abort", it).then(reload, (error: Error) => setFailure(error.message));
-  };
-  const why = "A hanging transaction stops consumers with isolation.level=read_committed, and no coordinator will end it.";
+  const line = (it: Hanging) => `transactions abort --topic ${quoted(it.topic)} --partition ${it.partition} --start-offset ${it.startOffset}`;
   return (
     <Card title="Hanging transactions">
-      {!isWanted ? (
-        <Empty title={why}>
-          <button type="button" onClick={() => setWanted(true)}>
-            Search all partitions
-          </button>
-        </Empty>
-      ) : !data ? (
+      {!data ? (
         <Waiting error={error} />
       ) : data.hanging.length === 0 ? (
         <Empty title={data.gaps.length ? "The search is incomplete" : "No transaction hangs"}>
@@ -98,23 +99,30 @@ function HangingOnes() {
               { name: "Open for", right: true, cell: (it) => duration(it.ageMs) },
               {
                 name: "",
-                cell: (it) => (
-                  <button type="button" disabled={!session.allowsChanges} onClick={(click) => abort(click, it)}>
-                    Abort
-                  </button>
-                ),
+                cell: (it) =>
+                  session.allowsChanges && (
+                    <Action
+                      title={`Abort the transaction in ${it.topic}-${it.partition}`}
+                      label="Abort"
+                      verb="Abort"
+                      isDangerous
+                      isPlannedAtOnce
+                      operation={() => ({ kind: "abort", topic: { name: it.topic }, partition: it.partition, startOffset: it.startOffset })}
+                      onDone={reload}
+                      command={() => line(it)}
+                    />
+                  ),
               },
             ]}
           />
           {data.hanging.slice(0, 1).map((it) => (
-            <Command of={command(`transactions abort --topic ${quoted(it.topic)} --partition ${it.partition} --start-offset ${it.startOffset}`)} />
+            <Command of={command(line(it))} />
           ))}
         </>
       )}
       {data?.gaps.map((gap) => (
         <Problem>Not searched: {gap}.</Problem>
       ))}
-      {failure && <Problem>{failure}</Problem>}
     </Card>
   );
 }

@@ -49,6 +49,7 @@ function Clients({ used }: { used: Used }) {
       <Card title="Readers and writers" extra={<small class="dim">{used.knownSince == null ? "incomplete" : `since ${moment(used.knownSince)}`}</small>}>
         <p class="dim">
           Last write: {last(used.lastWrite)} · Last read: {last(used.lastRead)}
+          {used.lastRead == null && used.clients.some((row) => row.role === "reader") && ", apart from the console and other tools"}
         </p>
         {used.clients.length === 0 ? (
           <Empty title="No reader or writer is known" />
@@ -59,7 +60,7 @@ function Clients({ used }: { used: Used }) {
             columns={[
               { name: "Client", sort: (row) => row.clientId, cell: (row) => <span class="name">{row.clientId || "–"}</span> },
               { name: "Role", sort: (row) => row.role, cell: (row) => <Badge tone={row.role === "writer" ? "info" : "quiet"}>{row.role}</Badge> },
-              { name: "User", wide: true, sort: (row) => row.user, cell: (row) => <span class="sentence">{row.user}</span> },
+              { name: "User", wide: true, sort: (row) => row.user, cell: (row) => <span class="sentence author">{row.user}</span> },
               { name: "Library", wide: true, sort: (row) => `${row.library} ${row.version}`, cell: (row) => `${row.library} ${row.version}`.trim() || "–" },
               { name: "Rate", right: true, sort: (row) => row.bytesPerSecond, value: (row) => row.bytesPerSecond, cell: (row) => `${bytes(row.bytesPerSecond)}/s` },
               { name: "Total", right: true, wide: true, sort: (row) => row.bytes, value: (row) => row.bytes, cell: (row) => bytes(row.bytes) },

@@ -6,19 +6,18 @@ use kalda_client::admin::{
     AlterOp, ConfigChange, ConfigResource, NewTopic, Operation, Permission, ResourceKind,
     ResourceType,
 };
-use kalda_client::{Admin, Error, ErrorCode, Result};
+use kalda_client::{Error, ErrorCode, Result};
 use kalda_extensions::settings::TOPIC_RULE;
-use kalda_model::{BrokerId, CollectTree as _};
+use kalda_model::CollectTree as _;
 use kalda_operations::settings::check_broker_names;
 use kalda_operations::topics::{self, Outcomes};
 
 use super::current::{BATCH, Current};
-use super::document::unknown;
 use super::perform::{config_changes, new_topic};
 use super::plan::{Action, Change, Plan};
 use super::problems::PROBLEMS_MAX;
 use super::replicas::resized;
-use super::state::{DEFAULT, PARTITIONS, REPLICAS, Rule, Subject, Wanted, is_temporary};
+use super::state::{DEFAULT, PARTITIONS, REPLICAS, Rule, Subject, Wanted};
 use super::{defaults, rules, totals, views};
 use crate::commands::topic::VIEW_SOURCE;
 

@@ -11,7 +11,6 @@ use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
 
 use crate::columns::visible;
 use crate::failure::{Failure, Outcome};
-use crate::options::nearest;
 
 /// How deeply values may be nested, also through aliases.
 const DEPTH_MAX: usize = 32;

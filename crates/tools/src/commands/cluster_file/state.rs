@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use kalda_client::admin::{ConfigResource, QuotaEntity, QuotaPart, ResourceType};
-use kalda_extensions::settings::is_topic_state;
 pub(super) use kalda_operations::settings::is_temporary;
 use kalda_security::{Acl, Host, Operation, PatternKind, Permission, Principal, ResourceKind};
 

@@ -7,7 +7,6 @@ use kalda_client::admin::{ConfigResource, GroupListing, ResourceType};
 use kalda_inspect::groups::Kind;
 use kalda_operations::groups;
 use kalda_operations::settings::Owner;
-use serde_json::json;
 
 use super::args::{dry_run, flag, json, operand, option, topic_id, yes};
 use super::{Command, Request, settings};

@@ -3,20 +3,16 @@
 mod list;
 mod moves;
 
-use kalda_client::admin::{ElectionType, Operation, ResourceKind, TopicDescription};
-use kalda_client::{Admin, TopicPartition};
-use kalda_model::CollectTree as _;
+use kalda_client::Admin;
+use kalda_client::admin::{Operation, ResourceKind, TopicDescription};
 use kalda_operations::Named;
 use kalda_operations::partitions::Elect;
 use kalda_operations::positions::Scope;
-use serde_json::json;
 
 use super::args::{dry_run, flag, json, operand, yes};
 use super::request::unknown;
 use super::{Command, Request};
-use crate::failure::{Blame, Failure, Outcome};
-use crate::kafka::leader_election::is_noop;
-use crate::output::complain;
+use crate::failure::{Failure, Outcome};
 use crate::topic_arg::TopicArg;
 
 pub(super) const SOME: &str = "TOPIC may name some of its partitions, as in orders:0,1.";

@@ -1,25 +1,17 @@
 //! `kalda queue failed`, `retry` and `drop`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use clap::Arg;
-use kalda_client::admin::{Operation, ResourceKind};
-use kalda_client::{Client, ErrorCode, TopicPartition};
-use kalda_inspect::RecordFilter;
-use kalda_inspect::queue::{self, Failed, Marks, Step};
+use kalda_inspect::queue::{self};
 use kalda_inspect::schemas::Schemas;
 use kalda_operations::queues::{self, Settle, deleted, forgotten, select};
-use serde_json::json;
 
 use crate::commands::args::{dry_run, json, number, operand, option, yes};
 use crate::commands::request::end;
-use crate::commands::restore::INCOMPLETE;
 use crate::commands::{Command, Request};
-use crate::failure::{Failure, Outcome};
+use crate::failure::Outcome;
 use crate::options::Format;
-use crate::output::complain;
 use crate::report::{counted, time};
 use crate::table::{cells, print_table};
 

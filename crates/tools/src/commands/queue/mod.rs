@@ -5,13 +5,9 @@ mod failed;
 
 use std::collections::BTreeMap;
 
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
-use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::state::queue::{ORDER_BY_KEY, PAUSES, Pauses};
 use kalda_inspect::lag::SHARE_RESET;
-use kalda_model::CollectTree as _;
 use kalda_operations::queues;
-use serde_json::json;
 
 use super::args::{dry_run, flag, json, number, operand, option};
 use super::{Command, Request, settings};

@@ -1,17 +1,12 @@
 //! `kalda topic undelete`, `topic purge` and `topic list --deleted`.
 
-use kalda_client::{Admin, ErrorCode};
 use kalda_operations::deleted::{self, Deleted};
-use kalda_operations::denials::{self, Denials, Names};
 use kalda_operations::undelete::{Purge, Undelete};
-use serde_json::json;
 
 use crate::commands::args::{dry_run, flag, json, operand, option, yes};
-use crate::commands::restore::INCOMPLETE;
 use crate::commands::{Command, Request};
-use crate::failure::{Failure, Outcome};
+use crate::failure::Outcome;
 use crate::options::Format;
-use crate::output::complain;
 use crate::report::time;
 use crate::table::{cells, print_table};
 

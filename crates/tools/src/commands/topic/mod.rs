@@ -26,27 +26,20 @@ mod target;
 mod trim;
 mod usage;
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use kalda_client::admin::{
-    ConfigResource, NewTopic, Operation, ResourceKind, TopicListing, TopicRef,
-};
-use kalda_client::{Admin, Error, ErrorCode, OffsetSpec, TopicPartition};
-use kalda_model::{CollectTree as _, Tree as _};
+use kalda_client::admin::TopicListing;
+use kalda_client::{Admin, OffsetSpec, TopicPartition};
+use kalda_model::CollectTree as _;
 use kalda_operations::Named;
 use kalda_operations::records::Empty;
 use kalda_operations::settings::{Alter, Owner};
 use kalda_operations::topics::{Create, Delete, Wanted};
-use serde_json::json;
 
 use super::args::{dry_run, flag, json, number, operand, operands, topic_id, yes};
 use super::request::unknown;
 use super::settings::{changes, config, unset};
 use super::{Command, Request};
-use crate::connect::{block_on, gather};
 use crate::failure::{Failure, Outcome};
 use crate::options::Format;
-use crate::output::complain;
 use crate::table::{cells, print_table};
 pub(crate) use redrive::send_back;
 pub(crate) use settings::VIEW_SOURCE;

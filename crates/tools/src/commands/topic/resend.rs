@@ -164,7 +164,7 @@ impl<'a> Sender<'a> {
                 key: parsed.value("set-key")?.map(bytes),
                 value: if parsed.has("tombstone") { Some(None) } else { value.map(Some) },
                 headers: parsed.values("set-header").map(header).collect::<Outcome<_>>()?,
-                with_schema: Vec::new(),
+                ..Edits::default()
             },
             placement: None,
             outbox: if parsed.has("dry-run") { None } else { Some(Outbox::new(client)?) },

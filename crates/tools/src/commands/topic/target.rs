@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
 use kalda_client::{Admin, Client, Error, OffsetSpec, Record};
 use kalda_extensions::settings::Purpose;
 use kalda_inspect::schema_ids::Guard;

@@ -1,12 +1,7 @@
 //! `topic trim`: deletes the records before an offset or a time.
 
-use std::collections::BTreeMap;
-
-use kalda_client::admin::{Operation, ResourceKind};
-use kalda_client::{Admin, TopicPartition};
 use kalda_operations::positions::Target;
 use kalda_operations::records::{Cuts, Trim};
-use serde_json::json;
 
 use crate::commands::args::{dry_run, json, operand, option, yes};
 use crate::commands::partition::{self, SOME};
