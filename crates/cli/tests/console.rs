@@ -189,7 +189,7 @@ async fn a_topic_is_emptied_wholly_or_not_at_all() {
     );
 
     console.tool("topics --create --topic _schemas --config cleanup.policy=compact");
-    assert_refused(console.change("_schemas", "delete").await, 403, "the brokers need");
+    assert_refused(console.change("_schemas", "delete").await, 409, "state of the cluster");
 
     console.tool("topic alter t -c cleanup.policy=compact --yes");
     assert_refused(console.change("t", "empty").await, 409, "compact,delete");
@@ -276,6 +276,13 @@ async fn a_dead_letter_is_sent_again_as_the_record_that_has_failed() {
     resend(json!([[0, 0], [0, 1]])).await.unwrap();
     let copies = console.tool("consume t -e -o 2 -f %k,%s,%h;");
     assert_eq!(copies, "k,b,kalda.origin=t:0:1;,copy,kalda.origin=t:0:7;");
+
+    let mut first = json!({ "records": [[0, 0]], "to": "t", "isPreview": true });
+    let original = console.post("topics/dlq/resend", first.clone()).await.unwrap();
+    assert_eq!(original["offset"], 1, "{original}");
+    (first["isPreview"], first["key"]) = (json!(false), json!(""));
+    console.post("topics/dlq/resend", first).await.unwrap();
+    assert_eq!(console.tool("consume t -e -o 4 -f %K,%s"), "-1,b", "a cleared key is none");
 }
 
 #[tokio::test]
@@ -464,7 +471,9 @@ async fn a_read_only_console_and_acls_refuse_each_change() {
             let allow = "acls --add --allow-principal User:ANONYMOUS --topic t --operation";
             console.tool(&format!("{allow} Read --group g"));
             console.await_page("topics/t/kind", |it| it["isKnown"] == false).await;
+            console.tool(&format!("{allow} Delete"));
             assert_refused(console.change("t", "empty").await, 409, "DescribeConfigs");
+            console.tool(&format!("{} Delete --force", allow.replace("--add", "--remove")));
             console.tool(&format!("{allow} DescribeConfigs"));
             console.await_page("topics/t/kind", |it| it["isKnown"] == true).await;
         }

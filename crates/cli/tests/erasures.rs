@@ -71,6 +71,7 @@ async fn await_mirror(source: &Broker) {
 /// `t` has the keys `anna` and `bob`, and `dlq.t` a letter of `anna` from another topic, and one of each.
 fn write_letters(broker: &Broker) {
     run(broker, "produce -t t -K:", "anna:1\nbob:2\n").unwrap();
+    run(broker, "topic create other", "").unwrap();
     run(broker, "topic create dlq.t -c errors.deadletterqueue.group.enable=true", "").unwrap();
     for (topic, offset, letter) in [("other", 0, "anna:0"), ("t", 0, "anna:1"), ("t", 1, "bob:2")] {
         let about = format!(
@@ -319,9 +320,31 @@ async fn an_erasure_waits_while_a_mirror_has_the_topic_from_before_it_was_replac
     run(&target, &format!("mirror start --source {}", source.bootstrap_servers()), "").unwrap();
     await_mirror(&source).await;
     run(&source, "topic delete t --yes", "").unwrap();
+    run(&source, "topic purge t --yes", "").unwrap();
     write(&source, "t", &[b"anna"]).await;
     await_mirror(&source).await;
     assert_has(&erase(&source, "t --key anna --timeout 3", 1), &["is not complete"]);
     run(&target, "topic delete t --yes", "").unwrap();
     assert_has(&erase(&source, "t --resume", 0), &["Complete:"]);
+}
+
+#[tokio::test]
+async fn an_erasure_under_a_later_name_is_complete_only_without_a_copy_in_the_mirror() {
+    let (source, target) = (Broker::start().await, Broker::start().await);
+    write(&source, "people", &[b"anna", b"bob"]).await;
+    run(&target, &format!("mirror start --source {}", source.bootstrap_servers()), "").unwrap();
+    let await_copy = async |topic| {
+        let wait = kalda_inspect::polling::Polling::start();
+        while run(&target, &format!("consume {topic} -e -q"), "") != Ok("0\n1\n".to_owned()) {
+            assert!(wait.waited().as_secs() < 60, "{topic}");
+            wait.pause().await;
+        }
+    };
+    await_copy("people").await;
+    run(&source, "topic delete people --yes", "").unwrap();
+    run(&source, "topic undelete people --as t", "").unwrap();
+    await_copy("t").await;
+    await_mirror(&source).await;
+    assert_has(&erase(&source, "t --key anna", 0), &["Complete:", "has erased its copies"]);
+    assert_eq!([values(&target, "people"), values(&target, "t")], ["1", "1"]);
 }

@@ -1,6 +1,10 @@
 //! What outlives a request follows its topic, and never acts on another topic that has taken the name.
 
+use std::fs;
+use std::path::Path;
+
 use kalda_client::{Acknowledge, Record};
+use kalda_inspect::polling::Polling;
 use serde_json::Value;
 
 use crate::nouns::{OPEN_AUTHORIZER, Shell};
@@ -232,7 +236,7 @@ async fn an_undo_command_acts_only_on_its_own_topic() {
     shell.ok("group seek g -t orders --to start --new");
     shell.ok("group seek g --to end");
     let [alter, seek] = ["segment.ms", "moved the group g"].map(|words| shell.undo_of(words));
-    shell.ok("topic shrink orders --partitions 1 --yes");
+    shell.ok("topic shrink orders --partitions 1");
     shell.refuses(&seek, "was shrunk since");
     shell.shows(&alter, "segment.ms=default");
 
@@ -286,4 +290,41 @@ async fn a_count_behind_an_open_transaction_is_incomplete() {
     producer.send(Record::to("t").value("open")).await.unwrap().await.unwrap();
     shell.write_keys("t", "anna");
     shell.is_incomplete("topic erase t --key anna --dry-run", "behind an open transaction");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erasure_reaches_the_table_of_a_topic_that_has_come_back_under_another_name() {
+    fn count_rows(path: &Path, text: &[u8]) -> usize {
+        if let Ok(entries) = fs::read_dir(path) {
+            return entries.flatten().map(|entry| count_rows(&entry.path(), text)).sum();
+        }
+        let is_data = path.extension().is_some_and(|ending| ending == "parquet");
+        let bytes = fs::read(path).ok().filter(|_| is_data).unwrap_or_default();
+        usize::from(bytes.windows(text.len()).any(|part| part == text))
+    }
+    let shell = Shell::start(&[]).await;
+    shell.ok("topic create people -c iceberg.mode=bytes -c iceberg.commit.ms=1000");
+    shell.write_keys("people", "anna-meier bob");
+    let rows = || count_rows(shell.broker.directory(), b"anna-meier");
+    let wait = Polling::start();
+    while rows() == 0 || !shell.call("jobs", "").1.contains("has all records") {
+        assert!(wait.waited().as_secs() < 60);
+        wait.pause().await;
+    }
+    shell.ok("topic delete people");
+    shell.ok("topic undelete people --as old");
+    shell.shows("topic erase old --key anna-meier", "Complete:");
+    assert_eq!(rows(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_seek_covers_partitions_without_a_commit_and_skips_a_topic_that_is_gone() {
+    let shell = Shell::start(&[]).await;
+    shell.ok("topic create t gone -p 2");
+    shell.ok("group seek g -t t:0 -t gone --to end --new");
+    shell.ok("topic delete gone");
+    shell.ok("group seek g --to start");
+    let offsets = shell.broker.client().build().unwrap().admin().list_group_offsets("g").await;
+    let partitions = Vec::from_iter(offsets.unwrap().keys().map(ToString::to_string));
+    assert_eq!(partitions, ["t-0", "t-1"]);
 }

@@ -124,6 +124,7 @@ fn an_erasure_in_an_empty_topic_removes_an_earlier_one_from_the_journal() {
     };
     assert!(has_record());
     home.ask(&broker, "topic delete t --yes", 0);
+    home.ask(&broker, "topic purge t --yes", 0);
     broker.client().create("t", 1, &[]);
     home.ask(&broker, "topic erase t --key anna --yes", 0);
     assert!(!has_record());

@@ -165,3 +165,29 @@ fn stop_with_a_directory_leaves_other_nodes_running() {
     assert!(first.wait().status.success());
     second.client().create("t", 1, &[]);
 }
+
+#[test]
+fn stop_finds_a_node_that_runs_under_another_file_name() {
+    let home = tempfile::tempdir().unwrap();
+    let (program, port) = (home.path().join("kalda-new"), crate::process::free_port());
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_kalda"), &program).unwrap();
+    let run = |args: &[&str]| {
+        let mut command = Command::new(&program);
+        command.args(args).current_dir(&home);
+        command
+    };
+    let listeners = format!("listeners=PLAINTEXT://127.0.0.1:{port}");
+    let start = run(&[
+        "start",
+        "--override",
+        &listeners,
+        "--override",
+        "log.dirs=a",
+        "--override",
+        "metrics.listener=",
+    ]);
+    let mut broker = Broker::run(start, ([127, 0, 0, 1], port).into(), &home.path().join("log"));
+    broker.wait_until_ready();
+    assert!(run(&["stop", "--dir", "a"]).status().unwrap().success());
+    assert!(broker.wait().status.success());
+}

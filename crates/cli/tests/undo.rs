@@ -209,7 +209,7 @@ async fn a_deleted_topic_is_invisible_and_comes_back_with_its_offsets_settings_a
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_purge_an_erasure_and_the_end_of_its_time_make_a_deletion_final() {
+async fn only_a_purge_and_the_end_of_its_time_make_a_deletion_final() {
     let shell = Shell::start(&[]).await;
     let has_bytes = |topic: &str| {
         let names = std::fs::read_dir(shell.broker.directory().join("data"))
@@ -225,10 +225,12 @@ async fn a_purge_an_erasure_and_the_end_of_its_time_make_a_deletion_final() {
     }
     shell.ok("topic create replaced");
     shell.ok("topic purge purged");
-    shell.shows("topic erase erased --key anna --dry-run", "purges the topic erased");
-    assert!(has_bytes("erased"));
     let (code, text) = shell.call("topic erase erased,replaced --key anna", "");
-    assert!(code == 4 && text.contains("erased is deleted. To erase from its tables"), "{text}");
+    assert!(code == 4 && text.contains("erased is deleted"), "{text}");
+    for topic in ["erased", "replaced"] {
+        assert!(has_bytes(topic), "{topic}");
+        shell.ok(&format!("topic purge {topic}"));
+    }
     for topic in ["purged", "erased", "replaced"] {
         assert!(!has_bytes(topic), "{topic}");
         shell.refuses(&format!("topic undelete {topic}"), "keeps no such");

@@ -189,12 +189,19 @@ fn cases() -> Vec<Case> {
 
 async fn cluster() -> Console {
     let console = Console::start(
-        &[OPEN_AUTHORIZER, &[("share.coordinator.state.topic.num.partitions", "1")]].concat(),
+        &[
+            OPEN_AUTHORIZER,
+            &[
+                ("share.coordinator.state.topic.num.partitions", "1"),
+                ("log.retention.ms", "604800000"),
+            ],
+        ]
+        .concat(),
     )
     .await;
     console.tool("topic create t gone source");
     console.tool("topic create old -c retention.ms=-1");
-    console.tool("topic create safe -c deletion.protection=true");
+    console.tool("topic create safe -c deletion.protection=true -c retention.ms=7d");
     console.fill("t", 0);
     let producer = console.broker.client().build().unwrap().producer().unwrap();
     producer.send(Record::to("old").value("v").timestamp(1000)).await.unwrap().await.unwrap();

@@ -328,6 +328,7 @@ fn a_mistake_is_refused_with_the_right_spelling() {
             assert!(refusal.contains(advice), "{terms}: {refusal}");
         }
     }
+    assert!(Query::parse("$.total>1,000").unwrap_err().contains("without commas"));
     assert!(Query::parse("duplicate key").unwrap_err().contains("value~key"));
     assert!(Filter::parse_new("-key:eu").unwrap_err().contains("-key~eu"));
     assert!(Query::parse(&"a".repeat(1_001)).is_err());

@@ -143,7 +143,7 @@ pub async fn check_together(admin: &Admin, topics: &[NewTopic]) -> Outcomes {
 async fn send_together(admin: &Admin, topics: &[NewTopic], validate_only: bool) -> Outcomes {
     let mut outcomes = Outcomes::new();
     // The client's own request for one topic has retries, and waits until the brokers know the topic.
-    for some in topics.chunks(TOPICS_PER_REQUEST).filter(|_| topics.len() > 1) {
+    for some in topics.chunks(TOPICS_PER_REQUEST).filter(|_| validate_only || topics.len() > 1) {
         let request = CreateTopicsRequest {
             topics: some.iter().map(creatable).collect(),
             validate_only,

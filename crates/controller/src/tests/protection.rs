@@ -73,3 +73,29 @@ fn a_protected_topic_is_neither_deleted_nor_given_a_shorter_retention() {
     assert_eq!(cluster.tune("t", DELETION_PROTECTION, None), "");
     assert_eq!(delete(&mut cluster, "t"), 0);
 }
+
+#[test]
+fn a_protected_topic_keeps_its_tiered_records() {
+    let mut cluster = Cluster::with_brokers(1);
+    create(&mut cluster, "t", 1);
+    for setting in [DELETION_PROTECTION, "remote.storage.enable", "remote.log.delete.on.disable"] {
+        cluster.set("t", setting, "true");
+    }
+    let refusal = cluster.tune("t", "remote.storage.enable", Some("false"));
+    assert!(refusal.contains("tiered records cannot be deleted"), "{refusal}");
+}
+
+#[test]
+fn a_topic_with_the_default_number_of_replicas_grows_as_brokers_join() {
+    let mut cluster = Cluster::with_brokers(1);
+    create(&mut cluster, "early", -1);
+    create(&mut cluster, "chosen", 1);
+    (2..=4).for_each(|id| cluster.start(id, Shutdown::Clean));
+    for _ in 0..4 {
+        cluster.heartbeat(1, |_| {});
+        let replicas = &cluster.partition("early", 0).replicas;
+        let replicas = Vec::from_iter(replicas.iter().map(|id| id.0));
+        cluster.set_isr("early", 0, &replicas);
+    }
+    assert_eq!(["early", "chosen"].map(|name| cluster.partition(name, 0).replicas.len()), [3, 1]);
+}

@@ -78,7 +78,10 @@ fn one_decision_renames_the_copy_with_the_settings_and_a_higher_epoch() {
     assert!(topic.partitions.values().all(|it| it.leader_epoch.0 == 1_000_000));
     assert_eq!(topic.shrunk.as_ref().unwrap().continuation(1, 2), Some(107));
     let settings = image.configs.of(&kalda_metadata::ConfigResource::topic("t")).unwrap();
-    assert_eq!(Vec::from_iter(settings.keys()), ["retention.ms", "shrink.offsets"]);
+    assert_eq!(
+        Vec::from_iter(settings.keys()),
+        ["retention.ms", "shrink.offsets", "store.earlier.ids"]
+    );
     for action in [ShrinkStep::BEGIN, ShrinkStep::HOLD, ShrinkStep::REPLACE, ShrinkStep::CANCEL] {
         assert_eq!(it.send(action, 1), "the shrink has ended");
     }

@@ -119,7 +119,11 @@ fn a_lock_is_held_once() {
     assert!(held.is_some());
     assert!(FsDisk.lock(&path).unwrap().is_none());
     drop(held);
-    assert!(FsDisk.lock(&path).unwrap().is_some());
+    // A child process of another test has a copy of the descriptor until it runs its program.
+    let begun = std::time::Instant::now();
+    while FsDisk.lock(&path).unwrap().is_none() {
+        assert!(begun.elapsed().as_secs() < 10);
+    }
 }
 
 /// A pipe passes `syncfs` and fails the second step, like an aborted file system on an old kernel.

@@ -169,7 +169,9 @@ async fn complete(cluster: &Cluster, order: &Order) {
 #[tokio::test]
 async fn an_erasure_by_key_reaches_the_topic_before_its_shrink_or_deletion() {
     for is_shrunk in [true, false] {
-        let source = Cluster::start(&[("log.segment.delete.delay.ms", "3600000")]).await;
+        let settings =
+            [("log.segment.delete.delay.ms", "3600000"), ("deleted.topic.retention.ms", "0")];
+        let source = Cluster::start(&settings).await;
         let (target, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
         source.create("t", 4, &[]).await;
         for word in ["secret", "other"] {

@@ -99,6 +99,12 @@ async fn only_the_mirror_writes_until_the_switch() {
     pair.target.create("own", 1, &[]).await;
     write(&pair.target.producer(), "own", "x").await;
     pair.source.commit("g", "t", 1).await;
+    let protection = ConfigChange {
+        name: "deletion.protection".into(),
+        value: Some("true".into()),
+        op: AlterOp::Set,
+    };
+    pair.source.admin.alter_configs(&ConfigResource::topic("t"), &[protection]).await.unwrap();
     assert_eq!(pair.start().await.unwrap(), ["t"]);
     pair.reaches("t", 2).await;
 
@@ -126,6 +132,8 @@ async fn only_the_mirror_writes_until_the_switch() {
     assert_eq!(pair.target.values("t").await, "a b c d");
     let settings = pair.target.admin.describe_configs(&ConfigResource::topic("t")).await.unwrap();
     assert!(!settings.iter().any(|it| it.name.starts_with("mirror.")));
+    let refused = pair.target.admin.delete_topic("t").await.unwrap_err();
+    assert!(refused.to_string().contains("is protected"), "{refused}");
 }
 
 #[tokio::test]

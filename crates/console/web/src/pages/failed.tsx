@@ -35,7 +35,9 @@ export function Failed({ group, mayChange }: { group: string; mayChange: boolean
       isPlannedAtOnce
       operation={() => ({ kind: "settleFailed", group, isRetry: verb === "Retry" })}
       onDone={reload}
-      command={() => `queue ${verb.toLowerCase()} ${quoted(group)}`}
+      command={() =>
+        verb === "Retry" ? `queue retry ${quoted(group)}` : `queue drop ${quoted(group)}`
+      }
     >
       {() => verb === "Retry" && <p>No other group gets them again.</p>}
     </Action>

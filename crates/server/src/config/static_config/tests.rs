@@ -102,10 +102,15 @@ fn a_near_miss_of_a_setting_that_protects_or_keeps_records_is_refused() {
         ("cleanup.policy=compact", "log.cleanup.policy"),
         ("super.user=User:admin", "super.users"),
         ("listener=SSL://:9093", "listeners"),
+        ("backup.keyfile=/key", "backup.key.file"),
+        ("delete.topic.enabled=false", "delete.topic.enable"),
+        ("deleted.topic.retention.hours=48", "deleted.topic.retention.ms"),
     ] {
         let refusal = load(line).unwrap_err().0;
         assert!(refusal.contains(&format!("did you mean `{meant}`?")), "{refusal}");
     }
+    let refusal = load("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nallow.everyone.if.no.acl.found=flase").unwrap_err().0;
+    assert!(refusal.contains("flase"), "{refusal}");
     let variable = [("KAFKA_AUTHORIZER_CLASS".to_owned(), "kafka.Authorizer".to_owned())];
     let refusal = BrokerConfig::load(None, variable, &[]).unwrap_err().0;
     assert!(refusal.contains("did you mean `KAFKA_AUTHORIZER_CLASS_NAME`?"), "{refusal}");
@@ -114,7 +119,6 @@ fn a_near_miss_of_a_setting_that_protects_or_keeps_records_is_refused() {
         "log.retention.hour=",
         "security.protocol=SASL_SSL",
         "sasl.mechanism=PLAIN",
-        "delete.topics.enable=true",
         "confluent.license.topic.replication.factor=1",
     ] {
         assert_eq!(load(line).map(|(_, warnings)| warnings.len()), Ok(1), "{line}");
