@@ -53,10 +53,19 @@ async function inspect(page, name) {
     assert.deepEqual(found, []);
     const width = await page.evaluate(() => document.documentElement.scrollWidth);
     assert(width <= size.width, `${name} is ${width} pixels wide`);
+    const widths = await page.locator("dialog .command code").evaluateAll((all) => all.map((code) => code.offsetWidth));
+    assert(widths.every((own) => own > 100), `${name} has a squeezed command`);
   }
+}
+
+/** Plans an operation and applies the plan, as a dialog does. Returns the status of the last response. */
+async function operate(page, operation) {
+  const planned = await page.request.post("/api/plan", { data: operation });
+  if (!planned.ok()) return planned.status();
+  return (await page.request.post("/api/apply", { data: await planned.json() })).status();
 }
 
 const text = (page, text) => page.getByText(text).first().waitFor();
 const button = (within, name) => within.getByRole("button", { name, exact: true });
 
-module.exports = { button, inBrowser, inspect, text };
+module.exports = { button, inBrowser, inspect, operate, text };

@@ -263,7 +263,10 @@ async function failedRecords(page) {
   await text(page, "no longer in the topic");
   const cells = await page.getByRole("row", { name: /anna/ }).getByRole("cell").allInnerTexts();
   assert.deepEqual(cells.toSpliced(4, 1), ["mails", "0", "1", "1", "anna", '{"to":"<b>anna</b>@example.org"}']);
-  await text(page, "kalda queue retry --bootstrap-server");
+  await page.getByRole("button", { name: "Drop the failed records" }).click();
+  await text(page, "This will drop");
+  await page.getByRole("dialog").getByRole("button", { name: "Drop" }).click();
+  await page.getByRole("row", { name: /anna/ }).waitFor({ state: "detached" });
 }
 
 async function since(page) {
@@ -332,7 +335,7 @@ async function reset(page) {
   // The group moves behind the preview.
   execFileSync(kalda, ["group", "seek", "billing", "-b", bootstrap, "--to", "end", "--yes"]);
   await dialog.getByRole("button", { name: "Apply" }).click();
-  await dialog.getByText("since the preview").waitFor();
+  await dialog.getByText("since the plan").waitFor();
   await dialog.getByText("Afterwards the group has 30 records to read.").waitFor();
   await dialog.getByLabel("Partition").fill("3");
   await dialog.getByText("There is no partition 3.").waitFor();
@@ -340,7 +343,7 @@ async function reset(page) {
   await dialog.getByLabel("Move").selectOption("earliest");
   await dialog.getByText("Afterwards the group has 400 records to read.").waitFor();
   await dialog.getByRole("button", { name: "Apply" }).click();
-  await dialog.getByText("3 partitions changed.").waitFor();
+  await dialog.getByText("Moved the group billing.").waitFor();
   await page.keyboard.press("Escape");
   await text(page, "400 records behind");
 }
@@ -361,13 +364,15 @@ async function settings(page) {
 
 async function transactions(page) {
   await leaveTransaction(bootstrap, "payments");
-  await page.getByRole("link", { name: "Transactions" }).click();
-  await text(page, "No transaction is open");
-  await page.getByRole("button", { name: "Search all partitions" }).click();
+  await open(page, "/");
+  await text(page, "1 hanging transaction");
+  await page.getByRole("link", { name: "Show them" }).click();
   const hanging = page.locator("tr", { hasText: "payments-0" });
   await hanging.getByText("60 min").waitFor();
   await picture(page, "hanging");
   await hanging.getByRole("button", { name: "Abort" }).click();
+  await text(page, "This will abort");
+  await page.getByRole("dialog").getByRole("button", { name: "Abort" }).press("Enter");
   await text(page, "No transaction hangs");
 }
 

@@ -3,7 +3,7 @@
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
 const { ConfigResourceTypes, Kafka } = require("kafkajs");
-const { button, inBrowser, inspect, text } = require("./browser");
+const { button, inBrowser, inspect, operate, text } = require("./browser");
 
 const [url, address, password, kalda, executablePath] = process.argv.slice(2);
 
@@ -134,7 +134,7 @@ async function movedOffsets(page, admin) {
     assert((await page.request.post("/api/logout", { data: {} })).ok());
     await route.continue();
   };
-  await page.route("**/preview", logout, { times: 1 });
+  await page.route("**/api/plan", logout, { times: 1 });
   await dialog.getByLabel("Records (negative: back)").fill("-18");
   await page.getByLabel("User").fill("root");
   await page.getByLabel("Password").fill(password);
@@ -155,14 +155,15 @@ async function fewRights(page) {
   await text(page, "need the right Describe");
   await inspect(page, "refused");
   const { id } = await (await page.request.get("/api/topics/shop.orders")).json();
-  for (const [place, data] of Object.entries({
-    topics: { name: "other" },
-    "topics/shop.orders/delete": { id },
-    "topics/shop.orders/settings": { values: { "retention.ms": "1" } },
-    "users/grant": { name: "bob", role: "cluster-admin" },
-    "users/remove": { name: "root" },
-  })) {
-    assert.equal((await page.request.post(`/api/${place}`, { data })).status(), 403, place);
+  const topic = { name: "shop.orders", id };
+  for (const operation of [
+    { kind: "createTopics", topics: [{ name: "other" }] },
+    { kind: "deleteTopics", topics: [topic] },
+    { kind: "alter", owner: { topic }, values: { "retention.ms": "1" } },
+    { kind: "setPassword", name: "root", password: "taken" },
+    { kind: "deleteUser", name: "root" },
+  ]) {
+    assert.equal(await operate(page, operation), 403, operation.kind);
   }
 }
 
@@ -181,16 +182,56 @@ async function removal(page, bob, bobsPage) {
   await runCommand(page);
   await page.getByRole("row", { name: /^bob .* 8 / }).waitFor();
   await fill(page, "Remove bob");
+  await text(page, "8 ACLs of bob");
   await submit(page);
-  await text(page, "Removed user bob (ACLs: 8,");
   // Without ACLs alone, the open connection would get an empty list.
   await assert.rejects(bob.listTopics());
   await bobsPage.goto("/topics");
   await bobsPage.getByLabel("Password").waitFor();
   await page.goto("/topics/shop.orders?tab=settings");
   await fill(page, "Delete the topic", "shop.orders");
+  await text(page, "You can undo it");
   await inspect(page, "delete");
   await submit(page);
+}
+
+/** The deleted topic comes back, and a change of it is undone. A short retention needs a second step. */
+async function undo(page, admin) {
+  await text(page, "Deleted topics");
+  await inspect(page, "deleted");
+  await fill(page, "Bring back shop.orders", "old");
+  await submit(page);
+  await page.getByRole("heading", { name: "old" }).waitFor();
+  const { id } = await (await page.request.get("/api/topics/old")).json();
+  assert((await page.request.post("/api/topics/old/records", { data: { id, value: "kept" } })).ok());
+  const retention = async () => {
+    const resources = [{ type: ConfigResourceTypes.TOPIC, name: "old", configNames: ["retention.ms"] }];
+    return (await admin.describeConfigs({ resources })).resources[0].configEntries[0].configValue;
+  };
+  await page.goto("/topics/old?tab=settings");
+  await fill(page, "Change a setting", "retention.ms", "30");
+  await page.locator("dialog .main").press("Enter");
+  await page.getByLabel("Delete these records").waitFor();
+  await inspect(page, "consent");
+  await page.locator("dialog .main").press("Enter");
+  await discard(page);
+  assert.equal(await retention(), "77000");
+  await fill(page, "Change a setting", "retention.ms", "2d");
+  await submit(page);
+  await page.goto("/changes");
+  await page.getByRole("row", { name: /172800000/ }).getByRole("button", { name: "Undo" }).press("Enter");
+  await text(page, "This will change topic old");
+  await inspect(page, "undo");
+  const consent = page.getByLabel("Delete these records");
+  if (await consent.count()) await consent.press("Space");
+  await submit(page);
+  assert.equal(await retention(), "77000");
+  await admin.deleteTopics({ topics: ["old"] });
+  await page.goto("/topics");
+  await fill(page, "Purge old");
+  await text(page, "This will purge");
+  await submit(page);
+  await button(page, "Purge old").waitFor({ state: "detached" });
 }
 
 inBrowser(executablePath, url, async (logIn) => {
@@ -202,5 +243,6 @@ inBrowser(executablePath, url, async (logIn) => {
   await exactRole(page, admin, logIn);
   await movedOffsets(await logIn("root", password), admin);
   await removal(page, bob, bobsPage);
+  await undo(page, admin);
   assert.deepEqual((await admin.listTopics()).filter((name) => !name.startsWith("_")), ["secret"]);
 });

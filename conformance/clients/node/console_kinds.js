@@ -51,7 +51,7 @@ async function jobs(page) {
 
 async function deletions(page) {
   await page.goto("/groups/billing");
-  await answer(page, "Delete the group", "all its offsets in orders");
+  await answer(page, "Delete the group", "The offsets are deleted too");
   assert.deepEqual((await (await page.request.get("/api/groups")).json()).groups, []);
   await page.goto("/topics/orders?tab=settings");
   await answer(page, "Empty the topic", "Its views lose the records, too: orders-eu, purchases.", "orders");

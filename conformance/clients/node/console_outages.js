@@ -23,7 +23,7 @@ const PAGES = {
   "/clients": /Software/,
   "/moves": /No partition is moving/,
   "/jobs": /No job is open/,
-  "/transactions": /No transaction is open/,
+  "/transactions": /No transaction hangs.*No coordinator knows an open transaction/s,
   "/changes": /created the topic lonely/,
   "/access": /SCRAM-SHA-512/,
   "/settings": /broker 1, 2, 3/,
@@ -70,6 +70,8 @@ const WITHOUT_2_AND_3 = {
   others: /Brokers 2 and 3 do not respond/,
   "/": /unavailable|unknown/,
   "/topics": /Brokers 2 and 3.*lonely\s+(1 partition without a leader|unknown)/s,
+  "/groups/billing": /^(?!.*no commit).*Brokers 2 and 3.*(unknown|old data)/s,
+  "/jobs": /^(?!.*queryKalda).*Brokers 2 and 3/s,
 };
 
 async function outages(pages) {
@@ -77,6 +79,7 @@ async function outages(pages) {
     ["kill 3", "start 3", WITHOUT_3],
     ["freeze 3", "thaw 3", WITHOUT_3],
     ["kill 2 3", "start 2 3", WITHOUT_2_AND_3],
+    ["freeze 2 3", "thaw 2 3", { ...WITHOUT_2_AND_3, "/groups": /^(?!.*[Bb]rokers? 1\b).*Brokers 2 and 3/s }],
     ["freeze 1", "thaw 1", { others: /old data, from [\d.]+ s ago/ }],
   ]) {
     await ask(damage);

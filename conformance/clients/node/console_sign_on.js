@@ -2,7 +2,7 @@
 // The group `shop` may use topics with the prefix `shop.`, and `guests` are denied `shop.secret`.
 const assert = require("node:assert/strict");
 const { chromium } = require("playwright-core");
-const { button, inspect, text } = require("./browser");
+const { button, inspect, operate, text } = require("./browser");
 
 const [baseURL, token, executablePath] = process.argv.slice(2);
 const BUTTON = "Log in with single sign-on";
@@ -53,7 +53,7 @@ async function rightsRenewalAndLogout(browser) {
   await expiry(bob);
 
   // Bob's token has outlived her first one. The controller decides about new topics, so it must know her groups too.
-  const create = async (name) => (await alice.request.post("/api/topics", { data: { name } })).status();
+  const create = (name) => operate(alice, { kind: "createTopics", topics: [{ name }] });
   assert.deepEqual([await create("shop.new"), await create("other")], [200, 403]);
 
   const cookies = await alice.context().cookies(baseURL);
@@ -109,7 +109,7 @@ async function idToken(browser) {
   const bob = await open(browser, "/login/start?to=/topics");
   await logIn(bob, "bob");
   await expiry(bob);
-  assert.equal((await alice.request.post("/api/topics", { data: { name: "mail" } })).status(), 200);
+  assert.equal(await operate(alice, { kind: "createTopics", topics: [{ name: "mail" }] }), 200);
 }
 
 async function main() {

@@ -68,6 +68,27 @@ async fn an_erasure_reaches_a_deleted_topic_when_that_comes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_order_of_a_topic_that_comes_back_is_no_new_erasure_for_its_namesakes() {
+    let shell = Shell::start(&[]).await;
+    let mut undeletes = Vec::new();
+    for is_second in [false, true] {
+        shell.ok("topic create t");
+        if is_second {
+            shell.is_incomplete("topic erase t --key anna", "the deleted topic t");
+        }
+        shell.write_keys("t", "anna");
+        shell.ok("topic delete t");
+        undeletes.push(shell.undo_of("deleted the topic t"));
+    }
+    shell.ok(&undeletes[0]);
+    shell.ok("topic erase t --resume");
+    assert_eq!(shell.values("t"), "");
+    shell.ok("topic delete t");
+    assert!(!shell.ok(&undeletes[1]).contains("erase"));
+    assert_eq!(shell.values("t"), "anna");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_erasure_is_complete_only_without_a_copy_among_the_dead_letters() {
     // Each mistake, the topic of the erasure afterwards, and whether the erasure can search all letters.
     for (mistakes, topic, is_complete) in [

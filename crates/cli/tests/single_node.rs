@@ -191,3 +191,12 @@ fn stop_finds_a_node_that_runs_under_another_file_name() {
     assert!(run(&["stop", "--dir", "a"]).status().unwrap().success());
     assert!(broker.wait().status.success());
 }
+
+#[test]
+fn a_misspelt_value_that_decides_about_rights_stops_the_start() {
+    let home = tempfile::tempdir().unwrap();
+    let settings = [crate::nouns::OPEN_AUTHORIZER[0], ("allow.everyone.if.no.acl.found", "flase")];
+    let data = home.path().join("data");
+    let ended = Broker::spawn(data.to_str().unwrap(), &home.path().join("log"), &settings).wait();
+    assert!(ended.output.contains("is true or false, not `flase`"), "{ended:?}");
+}

@@ -1,7 +1,7 @@
 //! Remembers the topics that clients delete, brings them back, and forgets them.
 //! See `docs/decisions/0062-a-deleted-topic-is-a-note.md`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::settings::{Class, STORED_NAME};
@@ -134,17 +134,22 @@ impl Controller<'_> {
         head: &Head,
         kept: &[Partition],
     ) -> Result<Option<String>, Refusal> {
-        let is_later =
-            |order: &Order| head.erasure_sequence.is_some() || order.time_ms >= head.deleted_ms;
-        let missed = self.image.erasures_after(head.erasure_sequence.unwrap_or(0));
-        let missed = missed.filter(|entry| {
-            entry.topic == head.name && entry.topic_id != step.topic_id.to_string()
-        });
-        let missed = Vec::from_iter(
-            missed
-                .filter_map(|entry| entry.order())
-                .filter(|order| order.target != ErasureTarget::Offset && is_later(order)),
-        );
+        let (mut digests, mut missed) = (BTreeSet::new(), Vec::new());
+        for entry in self.image.erasures_after(0) {
+            let Some(order) = entry.order() else { continue };
+            let ErasureTarget::Key { digest, .. } = order.target else { continue };
+            // Each erasure has its own salt. A second entry with it is only the order of another topic that came back.
+            let is_first = digests.insert(digest);
+            let is_later = match head.erasure_sequence {
+                Some(sequence) => entry.sequence > sequence,
+                None => order.time_ms >= head.deleted_ms,
+            };
+            let is_of_namesake =
+                entry.topic == head.name && entry.topic_id != step.topic_id.to_string();
+            if is_first && is_later && is_of_namesake {
+                missed.push(order);
+            }
+        }
         let logs =
             (0..).zip(kept).zip(&step.partitions).filter(|(_, found)| !found.brokers.is_empty());
         let bounds = BTreeMap::of(logs.map(|((index, old), found)| {

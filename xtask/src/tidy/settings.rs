@@ -100,7 +100,7 @@ Kafka also reads some options of the JVM, and Kalda finds them in the same varia
 
 A node does not start with these settings, and refuses them at run time:
 
-- **A misspelt setting that protects the cluster or keeps its records**, such as `authorizer.class`, `log.retention.hour`, or
+- **A misspelt setting that protects the cluster or keeps its records**, such as `authorizer.class`, `log.retention.hour`, `backup.keyfile`, or
   a topic's `retention.ms`. Any other unknown setting causes a warning that names the most similar one. A setting that Kafka
   removed causes a warning that names its replacement.
 - **What Kafka refuses**, such as `log.retention.hours=0`, or a `replica.lag.time.max.ms` below `replica.fetch.wait.max.ms`.
@@ -130,7 +130,7 @@ A setting that Kafka changes without a restart takes effect at once, with these 
 | `process.roles` | `broker,controller`: a cluster of one |
 | `log.dirs` | `kalda-data` in the working directory |
 | `listeners` | `localhost:9092`. With a file, with `advertised.listeners` or in a container, port 9092 of all addresses, as in Kafka. |
-| `default.replication.factor` | 3, or the number of brokers if there are fewer |
+| `default.replication.factor` | 3, or the number of brokers if there are fewer. The first 100 topics with fewer get the others when brokers join |
 | `min.insync.replicas` | 2 for a topic with three or more replicas, and otherwise 1 |
 | `advertised.listeners` | A client gets back the address that it connected to. |
 | `log.flush.interval.messages`, `log.flush.interval.ms` | Every batch is synced to disk before it is acknowledged. |

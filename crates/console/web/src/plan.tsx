@@ -1,7 +1,7 @@
 // The plan of a change, as the node makes it for the commands too. A page only shows it, and applies exactly that.
 
 import { post } from "./api";
-import { Command, Problem, quoted, useCommand } from "./ui";
+import { Problem } from "./ui";
 
 /** What a user wants. The kinds are those of the crate `operations`. */
 export type Operation = { kind: string } & Record<string, unknown>;
@@ -38,7 +38,6 @@ export function apply({ operation, id }: Plan): Promise<Done> {
 }
 
 export function Planned({ plan }: { plan: Plan }) {
-  const command = useCommand();
   return (
     <div class="plan" role="status">
       {plan.effects.slice(0, 10).map(({ verbs, what }) => (
@@ -58,7 +57,7 @@ export function Planned({ plan }: { plan: Plan }) {
       {plan.missingRights.map((right) => (
         <Problem>{right}</Problem>
       ))}
-      {plan.undo.length === 1 && <Command of={command(plan.undo[0]!.map(quoted).join(" "))}>To undo it, use the page Changes, or:</Command>}
+      {plan.undo.length > 0 && plan.verdict !== "needsConsent" && <p class="dim">You can undo it on the page Changes.</p>}
     </div>
   );
 }
