@@ -61,9 +61,13 @@ fn deny(broker: &Broker, operation: &str, topic: &str) {
 
 /// Waits until a mirror follows the erasures in `t`.
 async fn await_mirror(source: &Broker) {
+    await_mirror_of(source, "t").await;
+}
+
+async fn await_mirror_of(source: &Broker, topic: &str) {
     let admin = source.client().build().unwrap().admin();
     let wait = kalda_inspect::polling::Polling::start();
-    while kalda_moves::erase::mirrors(&admin, "t").await.unwrap().unwrap().followers.is_empty() {
+    while kalda_moves::erase::mirrors(&admin, topic).await.unwrap().unwrap().followers.is_empty() {
         wait.pause().await;
     }
 }
@@ -347,4 +351,37 @@ async fn an_erasure_under_a_later_name_is_complete_only_without_a_copy_in_the_mi
     await_mirror(&source).await;
     assert_has(&erase(&source, "t --key anna", 0), &["Complete:", "has erased its copies"]);
     assert_eq!([values(&target, "people"), values(&target, "t")], ["1", "1"]);
+}
+
+#[tokio::test]
+async fn an_erasure_reaches_the_copy_that_a_mirror_has_from_before_a_shrink() {
+    for renames in [&[][..], &["topic delete t --yes", "topic undelete t --as u"]] {
+        let (source, target) = (Broker::start().await, Broker::start().await);
+        run(&source, "topic create t -p 2", "").unwrap();
+        write(&source, "t", &[b"anna", b"bob"]).await;
+        run(&target, &format!("mirror start --source {}", source.bootstrap_servers()), "").unwrap();
+        await_mirror(&source).await;
+        run(&target, "consume t -c 2", "").unwrap();
+        for step in ["topic shrink t -p 1"].iter().chain(renames) {
+            run(&source, step, "").unwrap();
+        }
+        let name = if renames.is_empty() { "t" } else { "u" };
+        await_mirror_of(&source, name).await;
+        assert_has(&erase(&source, &format!("{name} --key anna"), 0), &["has erased its copies"]);
+        assert_eq!(values(&target, "t"), "1");
+    }
+}
+
+#[tokio::test]
+async fn a_key_is_erased_with_the_schemas_of_the_earlier_names_of_its_topic() {
+    let (broker, url, _) = with_registry().await;
+    register(&url, "t-key", json!("string")).await;
+    write(&broker, "t", &[b"\0\0\0\0\x01\x08anna", b"\0\0\0\0\x01\x06bob"]).await;
+    for step in ["delete t --yes", "undelete t --as u", "delete u --yes", "create u"] {
+        run(&broker, &format!("topic {step}"), "").unwrap();
+    }
+    erase(&broker, "u --key anna", 4);
+    run(&broker, "topic undelete u --as v", "").unwrap();
+    erase(&broker, "v --resume", 0);
+    assert_eq!(values(&broker, "v"), "1");
 }

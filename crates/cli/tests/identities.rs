@@ -81,7 +81,7 @@ async fn the_order_of_a_topic_that_comes_back_is_no_new_erasure_for_its_namesake
         undeletes.push(shell.undo_of("deleted the topic t"));
     }
     shell.ok(&undeletes[0]);
-    shell.ok("topic erase t --resume");
+    shell.is_incomplete("topic erase t --resume", "Removed:");
     assert_eq!(shell.values("t"), "");
     shell.ok("topic delete t");
     assert!(!shell.ok(&undeletes[1]).contains("erase"));
@@ -324,7 +324,7 @@ async fn an_erasure_reaches_the_table_of_a_topic_that_has_come_back_under_anothe
         usize::from(bytes.windows(text.len()).any(|part| part == text))
     }
     let shell = Shell::start(&[]).await;
-    shell.ok("topic create people -c iceberg.mode=bytes -c iceberg.commit.ms=1000");
+    shell.ok("topic create people -p 2 -c iceberg.mode=bytes -c iceberg.commit.ms=1000");
     shell.write_keys("people", "anna-meier bob");
     let rows = || count_rows(shell.broker.directory(), b"anna-meier");
     let wait = Polling::start();
@@ -332,8 +332,14 @@ async fn an_erasure_reaches_the_table_of_a_topic_that_has_come_back_under_anothe
         assert!(wait.waited().as_secs() < 60);
         wait.pause().await;
     }
-    shell.ok("topic delete people");
-    shell.ok("topic undelete people --as old");
+    for step in [
+        "topic alter people -c iceberg.mode=off",
+        "topic shrink people -p 1",
+        "topic delete people",
+        "topic undelete people --as old",
+    ] {
+        shell.ok(step);
+    }
     shell.shows("topic erase old --key anna-meier", "Complete:");
     assert_eq!(rows(), 0);
 }
@@ -348,4 +354,113 @@ async fn a_seek_covers_partitions_without_a_commit_and_skips_a_topic_that_is_gon
     let offsets = shell.broker.client().build().unwrap().admin().list_group_offsets("g").await;
     let partitions = Vec::from_iter(offsets.unwrap().keys().map(ToString::to_string));
     assert_eq!(partitions, ["t-0", "t-1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erasure_reaches_the_backups_from_before_a_shrink_and_a_new_name() {
+    let shell = Shell::start(&[]).await;
+    shell.ok("topic create t other -p 2");
+    shell.write_keys("t", "anna bob");
+    fs::create_dir(shell.home.path().join("backups")).unwrap();
+    let manual = format!("{}-manual", shell.backups());
+    shell.ok(&format!("backup --to {manual}"));
+    shell.ok(&format!("backup --to {} --schedule 1h", shell.backups()));
+    let wait = Polling::start();
+    while !shell.call("backup status", "").1.contains("The newest is backup 1") {
+        assert!(wait.waited().as_secs() < 60);
+        wait.pause().await;
+    }
+    for step in [
+        "topic shrink t -p 1",
+        "topic delete t",
+        "topic undelete t --as old",
+        "topic erase old --key anna",
+        "topic delete old",
+        "topic purge old",
+    ] {
+        shell.ok(step);
+    }
+    shell.ok(&format!("restore --from {manual} --topic t --rename t=a"));
+    shell.ok(&format!("restore --from {} --topic t --rename t=b --skip erasures", shell.backups()));
+    assert_eq!([shell.values("a"), shell.values("b")], ["bob", "bob"]);
+    shell.refuses(
+        "topic alter other -c store.earlier.topics=t:aq9Z4aRlSO6pw6FcMumZdA",
+        "Only the controller",
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erasure_by_offset_names_the_letters_from_before_a_shrink() {
+    let shell = Shell::start(ONE_STATE_PARTITION).await;
+    fail_into_dead_letter(&shell, Record::to("jobs").key("anna").value("secret"), WITH_COPIES)
+        .await;
+    shell.ok("group delete jobs");
+    shell.ok("topic alter jobs -p 2");
+    shell.ok("topic shrink jobs -p 1");
+    let offset = shell.ok("consume jobs -e -f %o");
+    shell.is_incomplete(
+        &format!("topic erase jobs --partition 0 --offset {offset}"),
+        "before a shrink",
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_letter_that_is_made_up_is_not_sent() {
+    let shell = Shell::start(&[OPEN_AUTHORIZER, ONE_STATE_PARTITION].concat()).await;
+    fail_into_dead_letter(&shell, Record::to("jobs").key("anna").value("real"), WITH_COPIES).await;
+    shell.ok("acl allow eve write -t dlq.jobs");
+    let headers = shell.ok("consume dlq.jobs -e -f %h");
+    let of_broker =
+        headers.split(',').take_while(|header| !header.starts_with("__dlq.errors.message"));
+    let options = String::from_iter(of_broker.map(|header| format!(" -H {header}")));
+    for options in [options.clone(), options.replace("offset=0", "offset=9")] {
+        assert_eq!(shell.call(&format!("produce dlq.jobs -k anna{options}"), "made-up\n").0, 0);
+    }
+    let (code, text) = shell.call("topic redrive dlq.jobs", "");
+    assert!(
+        code == 1 && text.contains("They differ") && text.contains("User:eve may write"),
+        "{text}"
+    );
+    assert_eq!(shell.values("jobs"), "real real");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_letter_is_sent_only_once_and_only_when_its_transaction_has_committed() {
+    let shell = Shell::start(
+        &[ONE_STATE_PARTITION, &[("transaction.state.log.num.partitions", "1")]].concat(),
+    )
+    .await;
+    shell.ok("topic create t");
+    shell.ok("topic create view -c view.source=t");
+    shell.ok("topic create dlq.a -c errors.deadletterqueue.group.enable=true");
+    shell.ok("queue create q -t view -c errors.deadletterqueue.topic.name=dlq.a");
+    shell.ok("group alter q -c share.isolation.level=read_uncommitted");
+    let producer =
+        shell.broker.client().set("transactional.id", "open").build().unwrap().producer().unwrap();
+    producer.init_transactions().await.unwrap();
+    producer.begin_transaction().unwrap();
+    producer.send(Record::to("t").value("job")).await.unwrap().await.unwrap();
+    shell.ok(&format!("console-share-consumer --bootstrap-server {} --group q --topic view --reject --max-messages 1", shell.broker.bootstrap_servers()));
+    shell.ok("consume dlq.a -c 1");
+    shell.refuses("topic redrive dlq.a", "transaction is open");
+    producer.commit_transaction().await.unwrap();
+    shell.ok("consume t -c 1");
+    shell.shows("topic redrive dlq.a", "1 records were sent back");
+    for step in [
+        "topic delete dlq.a",
+        "topic undelete dlq.a --as dlq.b",
+        "group alter q -c errors.deadletterqueue.topic.name=dlq.b",
+    ] {
+        shell.ok(step);
+    }
+    shell.shows("topic redrive dlq.b", "0 records were sent back");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_plan_of_a_purge_has_each_deleted_topic_of_the_name() {
+    let shell = Shell::start(&[]).await;
+    for step in ["topic create t", "topic delete t"].repeat(2) {
+        shell.ok(step);
+    }
+    assert_eq!(shell.ok("topic purge t --dry-run").matches("--id=").count(), 2);
 }

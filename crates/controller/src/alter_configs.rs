@@ -7,6 +7,7 @@ use std::sync::Arc;
 use kalda_extensions::settings::{
     DELETION_PROTECTION, ERASE_ORDERS, TOPIC_RULE, is_of_backup_or_mirror, is_topic_state,
 };
+use kalda_extensions::state::past;
 use kalda_extensions::state::store;
 use kalda_metadata::Notes;
 use kalda_metadata::client_metrics::read_patterns;
@@ -243,6 +244,11 @@ impl Controller<'_> {
                 None => new.remove(name),
             };
         }
+        let past = new.get(past::SETTING);
+        if past.is_some() && past != old.and_then(|old| old.get(past::SETTING)) {
+            let text = format!("Only the controller sets {}.", past::SETTING);
+            return Err(Refusal::new(ErrorCode::InvalidConfig, text));
+        }
         self.check_protection(&resource.name, old, &new)?;
         self.check_view_change(old, &new)?;
         crate::mirror_switch::check_step(&resource.name, old, changes)?;
@@ -358,7 +364,12 @@ impl Controller<'_> {
             let both = [before, orders.as_deref()].map(Option::unwrap_or_default);
             let topic = self.image.topics.by_name(&resource.name);
             let remembered = topic
-                .map(|topic| self.ledger_changes((&topic.name, topic.id), both))
+                .map(|topic| {
+                    self.ledger_changes(
+                        (&topic.name, topic.id, &self.image.past(&topic.name)),
+                        both,
+                    )
+                })
                 .unwrap_or_default();
             records.extend(self.records_of(&Notes::Erasures.resource(), remembered));
         }

@@ -7,6 +7,7 @@ use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::settings::{Class, STORED_NAME};
 use kalda_extensions::state::deleted::text;
 use kalda_extensions::state::erasure::{Bound, ErasureTarget, Order};
+use kalda_extensions::state::past::{self, Past};
 use kalda_metadata::Notes;
 use kalda_metadata::deleted::{self, Head, Partition, Purged};
 use kalda_metadata::shrink::{PAUSED, STAGING_PREFIX};
@@ -206,6 +207,7 @@ impl Controller<'_> {
             name: topic.name.to_string(),
             deleted_ms: now_ms.0,
             erasure_sequence: Some(self.image.last_erasure_sequence()),
+            earlier_names: self.image.past(&topic.name).names(),
             until_ms: now_ms.0.saturating_add(retention_ms),
             source: settings
                 .get(VIEW_SOURCE)
@@ -288,6 +290,11 @@ impl Controller<'_> {
                 settings.entry(STORED_NAME.to_owned()).or_insert_with(|| head.name.clone());
             }
         }
+        let mut past = Past::parse(settings.get(past::SETTING));
+        if name != head.name {
+            past = past.after(&head.name, id);
+            settings.insert(past::SETTING.to_owned(), past.to_string());
+        }
         let mut plan = TopicPlan { id, partitions: [].into(), settings };
         for ((index, old), found) in (0..).zip(&mut kept).zip(&step.partitions) {
             old.complete.retain(|broker| found.brokers.contains(broker));
@@ -311,7 +318,7 @@ impl Controller<'_> {
         let notes = deleted::notes(id, &head, &kept, &ConfigMap::new());
         changes.extend(notes.into_iter().map(|(name, value)| (name, Some(value))));
         let mut records = self.note_records(changes);
-        let remembered = self.ledger_changes((name, id), ["", &orders.unwrap_or_default()]);
+        let remembered = self.ledger_changes((name, id, &past), ["", &orders.unwrap_or_default()]);
         records.extend(self.records_of(&Notes::Erasures.resource(), remembered));
         plan.push_records(name, &mut records);
         Ok(records)

@@ -52,7 +52,7 @@ impl Controller<'_> {
         let mut records = Vec::new();
         for id in self.topics_by_default() {
             let Some(topic) = self.image.topics.by_id(id) else {
-                records.extend(self.forget_default_replicas(id));
+                records.extend(self.forget_default_replicas(id).filter(|_| self.image.is_gone(id)));
                 continue;
             };
             match settled_factor(topic) {
@@ -67,6 +67,16 @@ impl Controller<'_> {
             }
         }
         records
+    }
+
+    /// The note for the topic `new`, which takes the place of `old`, if that one was still to grow.
+    pub(crate) fn pass_on_default_replicas(
+        &self,
+        old: TopicId,
+        new: TopicId,
+    ) -> Option<MetadataRecord> {
+        self.topics_by_default().find(|id| *id == old)?;
+        Some(setting(&Notes::General.resource(), format!("{BY_DEFAULT}{new}"), String::new()))
     }
 
     fn topics_by_default(&self) -> impl Iterator<Item = TopicId> {

@@ -2,6 +2,7 @@
 
 use kalda_extensions::state::erasure::Order;
 use kalda_extensions::state::ledger::{self, BYTES_MAX, FORGOTTEN, WITHDRAWAL};
+use kalda_extensions::state::past::Past;
 use kalda_metadata::ConfigResource;
 use kalda_metadata::Notes;
 use kalda_model::CollectTree as _;
@@ -15,7 +16,7 @@ impl Controller<'_> {
     /// The changes of the ledger for a topic whose setting goes from the orders `before` to `after`.
     pub(crate) fn ledger_changes(
         &self,
-        (topic, topic_id): (&str, TopicId),
+        (topic, topic_id, past): (&str, TopicId, &Past),
         [before, after]: [&str; 2],
     ) -> Changes {
         let (before, mut changes) = (Order::list(before), Changes::new());
@@ -27,8 +28,12 @@ impl Controller<'_> {
             before.iter().all(|old| old.id != order.id)
                 && self.image.remembered_erasure(order.id).is_none()
         });
+        let earlier_ids = past.ids_before(topic_id).join(",");
         for (sequence, order) in (first..).zip(new) {
             let name = ledger::note_name(sequence, order.id, topic_id, topic);
+            if !earlier_ids.is_empty() {
+                changes.insert(format!("{name} {earlier_ids}"), Some(order.to_string()));
+            }
             changes.insert(name, Some(order.to_string()));
         }
         let size = |(name, text): (&String, &String)| name.len() + text.len();
@@ -50,8 +55,9 @@ impl Controller<'_> {
         asked: &AlterConfigsResource,
     ) -> Option<(Changes, ConfigResource)> {
         let resource = Notes::Erasures.resource();
-        let id = sent_note(asked, Notes::Erasures, WITHDRAWAL)?.parse().ok()?;
-        let removal = self.image.remembered_erasure(id).map(|(_, name)| (name.to_owned(), None));
-        Some((removal.into_iter().collect_tree(), resource))
+        let id: u64 = sent_note(asked, Notes::Erasures, WITHDRAWAL)?.parse().ok()?;
+        let names = self.image.notes(Notes::Erasures).keys();
+        let own = names.filter(|name| ledger::note_ids(name).is_some_and(|(_, order)| order == id));
+        Some((own.map(|name| (name.clone(), None)).collect_tree(), resource))
     }
 }

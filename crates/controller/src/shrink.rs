@@ -6,6 +6,7 @@
 
 use kalda_extensions::conflicts::Feature;
 use kalda_extensions::state::lineage::{self, Lineage, Offsets};
+use kalda_extensions::state::past;
 use kalda_metadata::shrink::{
     self, LEASE, Lease, OFFSETS, PAUSED, STAGING_PREFIX, Shrunk, lease_of,
 };
@@ -229,6 +230,9 @@ impl Controller<'_> {
         settings.remove(PAUSED);
         let earlier = Lineage::of(&settings).after(topic.id, Offsets::Other);
         settings.insert(lineage::SETTING.to_owned(), earlier.to_string());
+        let past = self.image.past(&topic.name).after(&topic.name, topic.id);
+        settings.insert(past::SETTING.to_owned(), past.to_string());
+        records.extend(self.pass_on_default_replicas(topic.id, topic_id));
         settings.insert(OFFSETS.to_owned(), shrunk.to_string());
         records.extend(settings.into_iter().map(|(key, it)| setting(&topic.name, &key, Some(it))));
         Ok(records)

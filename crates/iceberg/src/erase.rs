@@ -22,7 +22,8 @@ use crate::{Error, Result, Warehouse};
 pub struct Erasure {
     order: Order,
     source: String,
-    source_id: String,
+    /// The present one comes first.
+    source_ids: Vec<String>,
     done: BTreeSet<Name>,
     /// The data files of the current table that have none of the rows.
     clean: BTreeSet<String>,
@@ -33,12 +34,11 @@ pub struct Erasure {
 }
 
 impl Erasure {
-    /// For an order of the topic with this name and this id.
+    /// For an order of the topic with this name. Its ids from before shrinks follow its present one.
     #[must_use]
-    pub fn new(order: Order, source: &str, source_id: &str) -> Self {
-        let (source, source_id, (done, clean, count, unreached)) =
-            (source.into(), source_id.into(), Default::default());
-        Self { order, source, source_id, done, clean, count, unreached }
+    pub fn new(order: Order, source: &str, source_ids: Vec<String>) -> Self {
+        let (source, (done, clean, count, unreached)) = (source.into(), Default::default());
+        Self { order, source, source_ids, done, clean, count, unreached }
     }
 
     /// Does a part of the work. Returns whether all is done.
@@ -62,7 +62,7 @@ impl Erasure {
                     left.iter().any(|it| it.key.ends_with(".parquet") || it.key.ends_with(".avro"));
             }
         }
-        let is_done = match table.filter(|it| it.is_of([&self.source, &self.source_id])) {
+        let is_done = match table.filter(|it| it.is_of(&self.source, &self.source_ids)) {
             Some(mut table) => match self.step_in(&mut table).await {
                 Err(Error::Paused(why)) => {
                     return Err(table.explain(Error::Paused(format!("{name}: {why}"))).await);
@@ -82,7 +82,7 @@ impl Erasure {
     }
 
     async fn step_in(&mut self, table: &mut Table<'_>) -> Result<bool> {
-        let is_earlier = table.property(SOURCE_ID) != Some(&self.source_id)
+        let is_earlier = table.property(SOURCE_ID) != Some(&self.source_ids[0])
             || table.property(state::DIVERGED).is_some();
         if is_earlier && self.order.target == ErasureTarget::Offset {
             let text =

@@ -119,7 +119,8 @@ impl Warehouse {
     /// One of the `locations` has no such table.
     pub async fn find_all(
         &self,
-        [source, source_id]: [&str; 2],
+        source: &str,
+        source_ids: &[String],
         locations: &[String],
     ) -> Result<bool> {
         let listed = self.list(Some(source)).await?;
@@ -130,7 +131,7 @@ impl Warehouse {
             let name =
                 name.and_then(|it| Name::parse(&it)).filter(|it| self.location(it) == *location);
             let Some(name) = name else { return Err(missing(location, source)) };
-            let table = self.open(&name).await?.filter(|it| it.is_of([source, source_id]));
+            let table = self.open(&name).await?.filter(|it| it.is_of(source, source_ids));
             let topic = table.and_then(|it| it.property(TOPIC).map(str::to_owned));
             let topic = topic.ok_or_else(|| missing(location, source))?;
             if !listed.iter().any(|it| it.name == name) {
@@ -355,8 +356,8 @@ impl Table<'_> {
 
 impl Table<'_> {
     /// Whether it has records of the topic with this name or this id. A topic can come back under another name.
-    pub(crate) fn is_of(&self, [source, source_id]: [&str; 2]) -> bool {
+    pub(crate) fn is_of(&self, source: &str, source_ids: &[String]) -> bool {
         self.property(SOURCE) == Some(source)
-            || self.property(crate::state::SOURCE_ID) == Some(source_id)
+            || source_ids.iter().any(|id| self.property(crate::state::SOURCE_ID) == Some(id))
     }
 }

@@ -95,13 +95,30 @@ impl Meaning {
     /// # Errors
     /// The registry does not respond, or hides the subject. It may be off.
     pub async fn of(schemas: &Schemas, topic: &str, key: Key<'_>) -> Result<Self, SchemaError> {
-        let framed = Framed::read(key.bytes(), None);
-        let (mut versions, mut unusable) = (Vec::new(), None);
-        if matches!(key, Key::Text(_)) || framed.is_some() {
-            let mut ids = ids_of(schemas, topic, Side::Key).await?;
-            ids.extend(likely_id(key.bytes()).filter(|id| !ids.contains(id)));
-            for id in ids {
-                match schemas.with_id(SchemaId::Number(id), topic, Side::Key).await {
+        Self::of_renamed(schemas, topic, &[], key).await
+    }
+
+    /// As [`Self::of`], also with the subjects of the `earlier` names of the topic.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn of_renamed(
+        schemas: &Schemas,
+        topic: &str,
+        earlier: &[String],
+        key: Key<'_>,
+    ) -> Result<Self, SchemaError> {
+        let may_have_schema =
+            matches!(key, Key::Text(_)) || Framed::read(key.bytes(), None).is_some();
+        let (mut versions, mut unusable, mut seen) = (Vec::new(), None, BTreeSet::new());
+        for name in [topic]
+            .into_iter()
+            .chain(earlier.iter().map(String::as_str))
+            .filter(|_| may_have_schema)
+        {
+            let ids = ids_of(schemas, name, Side::Key).await?;
+            for id in ids.into_iter().chain(likely_id(key.bytes())).filter(|id| seen.insert(*id)) {
+                match schemas.with_id(SchemaId::Number(id), name, Side::Key).await {
                     Ok(schema) => versions.push((id, schema)),
                     Err(error) if error.is_off() || error.status() == 404 => {}
                     Err(error) if error.status() >= 500 => return Err(error),

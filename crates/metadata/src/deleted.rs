@@ -7,6 +7,7 @@ use std::sync::Arc;
 use kalda_extensions::settings::STORED_NAME;
 pub use kalda_extensions::state::deleted::{Head, Partition, Purged};
 use kalda_extensions::state::deleted::{parse, text};
+use kalda_extensions::state::past::{self, Past};
 use kalda_model::{BrokerId, TopicId, WallMs};
 use kalda_protocol::stored::metadata::ConfigRecord;
 
@@ -235,6 +236,18 @@ impl Image {
         part.into_iter().nth(index % PARTITIONS_PER_NOTE)
     }
 
+    /// The earlier names and ids of the topic with this name.
+    #[must_use]
+    pub fn past(&self, topic: &str) -> Past {
+        Past::parse(self.configs.value(&ConfigResource::topic(topic), past::SETTING))
+    }
+
+    /// The id of a topic, and then those that it had before its shrinks.
+    #[must_use]
+    pub fn all_ids(&self, topic: &TopicImage) -> Vec<String> {
+        [vec![topic.id.to_string()], self.past(&topic.name).ids_before(topic.id)].concat()
+    }
+
     /// The name of a topic in the keys of the object store.
     #[must_use]
     pub fn stored_name<'a>(&'a self, topic: &'a TopicImage) -> &'a str {
@@ -258,6 +271,7 @@ mod tests {
                 until_ms,
                 source: None,
                 erasure_sequence: None,
+                earlier_names: Vec::new(),
             })
         });
         MetadataRecord::Config(ConfigRecord {

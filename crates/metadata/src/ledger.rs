@@ -10,10 +10,17 @@ use crate::Notes;
 impl Image {
     /// The remembered erasures after a sequence, the oldest first.
     pub fn erasures_after(&self, sequence: i64) -> impl Iterator<Item = Entry> {
-        let later = self
-            .notes(Notes::Erasures)
-            .range(ledger::name_prefix(sequence.saturating_add(1).max(0))..);
-        later.filter_map(|(name, value)| Entry::parse(name, value))
+        let first = ledger::name_prefix(sequence.saturating_add(1).max(0));
+        let mut later = self.notes(Notes::Erasures).range(first..).peekable();
+        std::iter::from_fn(move || {
+            let (name, mut entry) =
+                later.find_map(|(name, value)| Some((name, Entry::parse(name, value)?)))?;
+            let ids = later.peek().and_then(|(next, _)| next.strip_prefix(name)?.strip_prefix(' '));
+            entry
+                .earlier_ids
+                .extend(ids.into_iter().flat_map(|ids| ids.split(',')).map(str::to_owned));
+            Some(entry)
+        })
     }
 
     /// The sequence and the name of the note for the order with this id.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Admin, Client, ConsumedRecord, Offset, TopicPartition};
 use kalda_extensions::state::lineage::Offsets;
 use kalda_extensions::state::shrink;
@@ -9,7 +10,7 @@ use kalda_inspect::changes::history;
 use kalda_model::TopicId;
 use serde::Serialize;
 
-use crate::{Error, Named, Result, deleted, resend};
+use crate::{Error, Named, Result, deleted, names, resend};
 
 /// The beginning of the headers that tell where a dead letter comes from.
 pub const ABOUT: &str = "__dlq.errors.";
@@ -79,6 +80,8 @@ pub struct Originals {
 pub enum Original {
     /// It has the place that it has now, and none of the letter's headers.
     Found(ConsumedRecord),
+    /// The letter's copy, in that form. There is no record to compare it with, so it may be made up.
+    Copy(ConsumedRecord),
     /// The letter has no copy, and its topic has deleted the record.
     Lost,
     /// Why it is not certain which record is meant, or where it belongs.
@@ -96,6 +99,8 @@ impl Originals {
         letters: &[(&ConsumedRecord, Origin)],
     ) -> Result<Vec<Original>> {
         let (admin, mut wanted) = (client.admin(), BTreeMap::<Named, BTreeSet<(i32, i64)>>::new());
+        // The topics of the letters that have no copy.
+        let mut needed = BTreeSet::new();
         for (_, origin) in letters {
             let named = origin.named();
             if !self.topics.contains_key(&named) {
@@ -105,15 +110,26 @@ impl Originals {
                 }
                 self.topics.insert(named.clone(), found);
             }
-            if let (false, Ok((topic, Offsets::Same))) = (origin.has_copy, &self.topics[&named]) {
+            if let Ok((topic, Offsets::Same)) = &self.topics[&named]
+                && (!origin.has_copy || !self.trusted.contains(&origin.topic))
+            {
+                needed.extend((!origin.has_copy).then(|| topic.clone()));
                 wanted.entry(topic.clone()).or_default().insert((origin.partition, origin.offset));
             }
         }
         let mut records = BTreeMap::new();
-        for (topic, places) in &wanted {
-            let found = resend::read(client, topic, places).await?.into_iter();
-            records
-                .extend(found.map(|record| ((record.partition.clone(), record.offset.0), record)));
+        for (topic, places) in wanted {
+            let may_read = async || {
+                Ok::<_, Error>(
+                    admin
+                        .allowed_operations(ResourceKind::Topic, &topic.name)
+                        .await?
+                        .contains(&Operation::Read),
+                )
+            };
+            if needed.contains(&topic) || may_read().await? {
+                records.extend(read(client, &topic, places).await?);
+            }
         }
         let original = |(letter, origin): &(&ConsumedRecord, Origin)| {
             let (topic, offsets) = match &self.topics[&origin.named()] {
@@ -125,21 +141,34 @@ impl Originals {
                 topic.name.as_str(),
                 if *offsets == Offsets::Same { origin.partition } else { -1 },
             );
-            if origin.has_copy {
-                let mut record = ConsumedRecord {
-                    partition: at,
-                    offset: Offset(origin.offset),
-                    ..(*letter).clone()
-                };
-                record.headers.retain(|(name, _)| !name.starts_with(ABOUT.as_bytes()));
-                Original::Found(record)
-            } else if *offsets == Offsets::Other {
-                Original::Unknown(format!(
+            match records.get(&(at.clone(), origin.offset)) {
+                Some(None) => {
+                    Original::Unknown("Their transaction is open, or was aborted.".to_owned())
+                }
+                Some(Some(record))
+                    if !origin.has_copy
+                        || (&record.key, &record.value) == (&letter.key, &letter.value) =>
+                {
+                    Original::Found(record.clone())
+                }
+                Some(Some(_)) => Original::Unknown(format!(
+                    "They differ from the records of {} that they name.",
+                    topic.name
+                )),
+                None if origin.has_copy => {
+                    let mut record = ConsumedRecord {
+                        partition: at,
+                        offset: Offset(origin.offset),
+                        ..(*letter).clone()
+                    };
+                    record.headers.retain(|(name, _)| !name.starts_with(ABOUT.as_bytes()));
+                    Original::Copy(record)
+                }
+                None if *offsets == Offsets::Other => Original::Unknown(format!(
                     "{} was shrunk since, so its records have other offsets.",
                     topic.name
-                ))
-            } else {
-                records.get(&(at, origin.offset)).cloned().map_or(Original::Lost, Original::Found)
+                )),
+                None => Original::Lost,
             }
         };
         Ok(letters.iter().map(original).collect())
@@ -165,14 +194,35 @@ impl Origin {
     }
 }
 
+/// The records that the topic still has at these places. `None` stands for one that is not committed.
+async fn read(
+    client: &Client,
+    topic: &Named,
+    mut places: BTreeSet<(i32, i64)>,
+) -> Result<BTreeMap<(TopicPartition, i64), Option<ConsumedRecord>>> {
+    let mut records = BTreeMap::new();
+    for level in ["read_committed", "read_uncommitted"] {
+        if places.is_empty() {
+            break;
+        }
+        for record in resend::read_as(client, topic, &places, level).await? {
+            places.remove(&(record.partition.partition, record.offset.0));
+            records.insert(
+                (record.partition.clone(), record.offset.0),
+                (level == "read_committed").then_some(record),
+            );
+        }
+    }
+    Ok(records)
+}
+
 /// Whether the cluster knows that another topic has had this name.
 async fn had_several_owners(admin: &Admin, name: &str) -> Result<bool> {
-    let settings =
-        admin.topic_overrides(&[name.to_owned()]).await?.remove(name).unwrap_or_default();
+    let settings = names::own_settings(admin, name).await?;
     // The history needs more rights than the other two.
     let entries =
         history(admin).await.ok().flatten().map(|history| history.entries).unwrap_or_default();
-    Ok(settings.iter().any(|(setting, _)| setting == shrink::OFFSETS)
+    Ok(settings.contains_key(shrink::OFFSETS)
         || entries.iter().any(|entry| entry.change.ends_topic(name))
         || !deleted::named(admin, &[name]).await?.is_empty())
 }

@@ -90,6 +90,28 @@ pub fn check_readers<'a>(acls: &'a [Acl], names: Names<'a>) -> Result<()> {
     ))
 }
 
+/// A principal that may write to the copy and not to the original, as far as the user may see the ACLs.
+pub(crate) async fn further_writer(admin: &Admin, names: Names<'_>) -> Result<Option<String>> {
+    let Some(acls) = visible_acls(admin).await? else { return Ok(None) };
+    let facts = calls::ask_any(admin, &questions::default_access()).await?;
+    let is_open = facts.is_some_and(|facts| facts.is_open_by_default);
+    let may_write = |principal: &str, topic| {
+        let own = of_topic(&acls, topic).filter(|acl| {
+            matches!(acl.operation, Operation::Write | Operation::All)
+                && [principal, "User:*"].contains(&&*acl.principal.to_string())
+        });
+        let permissions = Vec::from_iter(own.map(|acl| acl.permission));
+        let is_allowed = permissions.contains(&Permission::Allow)
+            || is_open && of_topic(&acls, topic).next().is_none();
+        is_allowed && !permissions.contains(&Permission::Deny)
+    };
+    let named = of_topic(&acls, names.copy).chain(of_topic(&acls, names.original));
+    let mut all = named.map(|acl| acl.principal.to_string()).chain(["User:*".to_owned()]);
+    Ok(all.find(|principal| {
+        may_write(principal, names.copy) && !may_write(principal, names.original)
+    }))
+}
+
 impl Denials {
     /// Compares the ACLs of the `source` with those of the target. Changes nothing.
     ///

@@ -1,8 +1,11 @@
 //! Finds the topic that a user or a stored reference means. A name can pass to another topic, and an id cannot.
 
+use std::collections::BTreeMap;
+
 use kalda_client::Admin;
 use kalda_client::admin::TopicListing;
 use kalda_extensions::state::lineage::{Lineage, Offsets};
+use kalda_extensions::state::past::{self, Past};
 use kalda_model::TopicId;
 use serde::{Deserialize, Serialize};
 
@@ -66,7 +69,9 @@ impl Named {
         }
         let name = &self.name;
         let Some(owner) = owner else {
-            return Err(Error::Missing(format!("The topic {name} with the id {id} is deleted.")));
+            return Err(Error::Missing(format!(
+                "The topic {name} with the id {id} is deleted. `kalda topic undelete` brings a topic back while the cluster keeps it."
+            )));
         };
         let Some(offsets) = lineage(admin, name).await?.offsets_since(id) else {
             return Err(Error::Missing(format!(
@@ -105,9 +110,20 @@ impl Named {
 /// # Errors
 /// The cluster does not respond.
 pub async fn lineage(admin: &Admin, topic: &str) -> Result<Lineage> {
-    let settings =
-        admin.topic_overrides(&[topic.to_owned()]).await?.remove(topic).unwrap_or_default();
-    Ok(Lineage::of(&settings.into_iter().collect()))
+    Ok(Lineage::of(&own_settings(admin, topic).await?))
+}
+
+/// The earlier names of a topic. There are none if the user may not see the topic's settings.
+///
+/// # Errors
+/// The cluster does not respond.
+pub async fn past(admin: &Admin, topic: &str) -> Result<Past> {
+    Ok(Past::parse(own_settings(admin, topic).await?.get(past::SETTING)))
+}
+
+pub(crate) async fn own_settings(admin: &Admin, topic: &str) -> Result<BTreeMap<String, String>> {
+    let mut all = admin.topic_overrides(&[topic.to_owned()]).await?;
+    Ok(all.remove(topic).into_iter().flatten().collect())
 }
 
 /// The error for a name that is not among the known ones.

@@ -19,7 +19,9 @@ use kalda_model::{CollectTree as _, Tree as _};
 use tokio::time::Instant;
 
 use crate::dead_letter::{Origin, Original, Originals};
+use crate::denials::{self, Names};
 use crate::error::refuse;
+use crate::names;
 use crate::placement::{KeyPlacement, KeySample};
 use crate::resend::Edits;
 use crate::settings::{Alter, Owner};
@@ -37,9 +39,12 @@ const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 pub struct Redrive {
     actor: Actor,
     topic: String,
+    group: String,
     originals: Originals,
     /// The topics of each group that writes its letters to this topic.
     sources: BTreeMap<String, BTreeSet<String>>,
+    /// For each topic of the letters, a principal that may write only to the dead letter topic.
+    forgers: BTreeMap<String, Option<String>>,
     /// Whether the brokers remember the letters that the group has given up on.
     keeps_unsent: bool,
     /// The number of records that were written.
@@ -50,15 +55,27 @@ pub struct Redrive {
     pub pending: BTreeMap<String, u64>,
 }
 
-/// The share group that remembers which letters of a topic were sent.
-#[must_use]
-pub fn group_of(topic: &str) -> String {
-    format!("redrive-{topic}")
+/// The share group that remembers which letters of a topic were sent. After `undelete --as`, it has the earlier name.
+///
+/// # Errors
+/// The cluster does not respond.
+pub async fn group_of(admin: &Admin, topic: &str) -> Result<String> {
+    for name in names::past(admin, topic).await?.names() {
+        let group = format!("redrive-{name}");
+        match admin.list_share_group_starts(&group).await {
+            Ok(starts) if starts.iter().any(|start| *start.partition.topic == *topic) => {
+                return Ok(group);
+            }
+            Err(error) if error.is_retriable() => return Err(error.into()),
+            _ => {}
+        }
+    }
+    Ok(format!("redrive-{topic}"))
 }
 
 /// Adds the settings that the client of a [`Redrive`] needs.
-pub fn configure(settings: &mut Properties, topic: &str) {
-    settings.set("group.id", group_of(topic));
+pub fn configure(settings: &mut Properties, group: &str) {
+    settings.set("group.id", group);
     settings.set("share.acknowledgement.mode", "explicit");
     // At the end, the consumer waits for its fetches from leaders without letters.
     settings.set("fetch.max.wait.ms", "50");
@@ -67,15 +84,17 @@ pub fn configure(settings: &mut Properties, topic: &str) {
 impl Redrive {
     /// The letters that name one of the `trusted` topics go to the topic with that name, without a check.
     #[must_use]
-    pub fn new(actor: Actor, topic: &str, trusted: BTreeSet<String>) -> Self {
+    pub fn new(actor: Actor, [topic, group]: [&str; 2], trusted: BTreeSet<String>) -> Self {
         let mut originals = Originals::default();
         originals.trusted = trusted;
-        let (sources, pending) = Default::default();
+        let (sources, forgers, pending) = Default::default();
         Self {
             actor,
             topic: topic.to_owned(),
+            group: group.to_owned(),
             originals,
             sources,
+            forgers,
             keeps_unsent: true,
             sent: 0,
             lost: 0,
@@ -88,7 +107,7 @@ impl Redrive {
     /// # Errors
     /// The cluster refuses, or does not respond.
     pub async fn run(&mut self) -> Result<()> {
-        let (client, group) = (self.actor.client.clone(), group_of(&self.topic));
+        let (client, group) = (self.actor.client.clone(), self.group.clone());
         let count = Reader::open(&client, Selection::of(&self.topic)).await?.partition_count();
         let all =
             Vec::from_iter((0..count).map(|index| TopicPartition::new(self.topic.as_str(), index)));
@@ -139,7 +158,7 @@ impl Redrive {
         admin: &Admin,
         all: &[TopicPartition],
     ) -> Result<BTreeSet<(i32, i64)>> {
-        let (group, mut retried) = (group_of(&self.topic), BTreeSet::new());
+        let (group, mut retried) = (self.group.clone(), BTreeSet::new());
         let probe = queue::ask(admin, &group, &all[0], Step::List, Duration::ZERO).await;
         self.keeps_unsent =
             !probe.is_err_and(|error| error.code() == Some(ErrorCode::UnsupportedVersion));
@@ -163,8 +182,7 @@ impl Redrive {
 
     /// Whether a letter before the `ends` is not finished.
     async fn has_unfinished(&self, ends: &BTreeMap<TopicPartition, i64>) -> Result<bool> {
-        let known = match self.actor.admin().list_share_group_offsets(&group_of(&self.topic)).await
-        {
+        let known = match self.actor.admin().list_share_group_offsets(&self.group).await {
             Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Vec::new(),
             known => known?,
         };
@@ -217,11 +235,18 @@ impl Redrive {
             known.iter().zip(self.originals.of(&self.actor.client, &known).await?)
         {
             let advice = format!(
-                "To send them to the topic that has this name now, add --trust {}.",
+                "--trust {0} sends them to the topic that is called {0} then, without checks.",
                 origin.topic
             );
             let found = match original {
                 Original::Found(found) => found,
+                Original::Copy(copy) => match self.forger(origin, &copy.partition.topic).await? {
+                    None => copy,
+                    Some(why) => {
+                        unsent.push((letter, format!("{why} {advice}")));
+                        continue;
+                    }
+                },
                 Original::Unknown(why) => {
                     unsent.push((letter, format!("{why} {advice}")));
                     continue;
@@ -275,6 +300,24 @@ impl Redrive {
         Ok(())
     }
 
+    /// Why a copy that cannot be compared with its record may come from somebody who may not write to its `topic`.
+    async fn forger(&mut self, origin: &Origin, topic: &str) -> Result<Option<String>> {
+        if self.originals.trusted.contains(&origin.topic) {
+            return Ok(None);
+        }
+        if !self.forgers.contains_key(topic) {
+            let found = denials::further_writer(
+                &self.actor.admin(),
+                Names { original: topic, copy: &self.topic },
+            )
+            .await?;
+            self.forgers.insert(topic.to_owned(), found);
+        }
+        Ok(self.forgers[topic].as_ref().map(|writer| {
+            format!("They cannot be compared with their records, and {writer} may write to {} and not to {topic}.", self.topic)
+        }))
+    }
+
     /// Whoever may write to the dead letter topic can make up a letter, so its headers alone choose no topic.
     async fn may_write(&mut self, origin: &Origin, topic: &str) -> Result<bool> {
         if self.originals.trusted.contains(&origin.topic) {
@@ -300,11 +343,15 @@ impl Redrive {
         }) {
             return Ok(BTreeSet::new());
         }
-        Ok(admin
-            .list_share_group_starts(group)
+        let starts = admin.list_share_group_starts(group).await?.into_iter();
+        let mut topics = BTreeSet::of(starts.map(|start| start.partition.topic.to_string()));
+        // The letters of a view name its source.
+        let of_views = admin
+            .topic_overrides(&Vec::from_iter(topics.iter().cloned()))
             .await?
-            .into_iter()
-            .map(|start| start.partition.topic.to_string())
-            .collect_tree())
+            .into_values()
+            .flatten();
+        topics.extend(of_views.filter(|(name, _)| name == "view.source").map(|(_, source)| source));
+        Ok(topics)
     }
 }

@@ -77,6 +77,15 @@ pub async fn read(
     topic: &Named,
     places: &BTreeSet<(i32, i64)>,
 ) -> Result<Vec<ConsumedRecord>> {
+    read_as(client, topic, places, "read_committed").await
+}
+
+pub(crate) async fn read_as(
+    client: &Client,
+    topic: &Named,
+    places: &BTreeSet<(i32, i64)>,
+    isolation_level: &'static str,
+) -> Result<Vec<ConsumedRecord>> {
     let (mut found, mut bytes) = (Vec::new(), 0);
     for near in Vec::from_iter(places)
         .chunk_by(|one, next| one.0 == next.0 && next.1.saturating_sub(one.1) <= SKIPPED_MAX)
@@ -86,6 +95,7 @@ pub async fn read(
             partition: Some(partition),
             start: Start::Offset(first.max(0)),
             end: End::Offset(last.saturating_add(1).max(0)),
+            isolation_level: Some(isolation_level),
             ..Selection::of(&topic.name)
         };
         let mut reader = match Reader::open(client, selection).await {

@@ -154,12 +154,20 @@ impl Steps for Purge {
         for topic in &self.found {
             topic.check_purge(&admin).await?;
             preview.targets.push(Named::with(name, topic.id));
+            let mut what = format!("deleted topic {name}");
+            if self.found.len() > 1 {
+                what = format!(
+                    "{what} of {} (--id={})",
+                    WallMs(topic.head.deleted_ms).as_rfc3339(),
+                    topic.id
+                );
+            }
+            preview.effect(
+                ["Purged", "purge"],
+                what,
+                json!({ "topic": name, "id": topic.id.to_string() }),
+            );
         }
-        preview.effect(
-            ["Purged", "purge"],
-            format!("deleted topic {name}"),
-            json!({ "topic": name }),
-        );
         preview.losses.push(format!("The deleted {name} cannot be brought back afterwards."));
         Ok(())
     }

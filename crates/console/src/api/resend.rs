@@ -98,7 +98,7 @@ async fn revive(
     for record in &mut records {
         let Some(origin) = origin(record) else { continue };
         match originals.next().expect("each letter has one") {
-            Original::Found(found) => *record = found,
+            Original::Found(found) | Original::Copy(found) => *record = found,
             // The user has chosen where the copy goes.
             Original::Unknown(_) if origin.has_copy => {
                 record.headers.retain(|(name, _)| !name.starts_with(ABOUT.as_bytes()))

@@ -94,6 +94,7 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
         schemas: call.schemas(),
     };
     let selection = Selection {
+        isolation_level: None,
         topic: topic.to_owned(),
         partition: parameters.parsed("partition")?,
         start,

@@ -80,7 +80,7 @@ fn one_decision_renames_the_copy_with_the_settings_and_a_higher_epoch() {
     let settings = image.configs.of(&kalda_metadata::ConfigResource::topic("t")).unwrap();
     assert_eq!(
         Vec::from_iter(settings.keys()),
-        ["retention.ms", "shrink.offsets", "store.earlier.ids"]
+        ["retention.ms", "shrink.offsets", "store.earlier.ids", "store.earlier.topics"]
     );
     for action in [ShrinkStep::BEGIN, ShrinkStep::HOLD, ShrinkStep::REPLACE, ShrinkStep::CANCEL] {
         assert_eq!(it.send(action, 1), "the shrink has ended");

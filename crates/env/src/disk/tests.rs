@@ -120,10 +120,7 @@ fn a_lock_is_held_once() {
     assert!(FsDisk.lock(&path).unwrap().is_none());
     drop(held);
     // A child process of another test has a copy of the descriptor until it runs its program.
-    let begun = std::time::Instant::now();
-    while FsDisk.lock(&path).unwrap().is_none() {
-        assert!(begun.elapsed().as_secs() < 10);
-    }
+    assert!((0..1_000_000).any(|_| FsDisk.lock(&path).unwrap().is_some()));
 }
 
 /// A pipe passes `syncfs` and fails the second step, like an aborted file system on an old kernel.

@@ -22,6 +22,9 @@ pub struct Head {
     pub source: Option<String>,
     /// The sequence of the newest [erasure](super::ledger) at its deletion. Kalda 0.2 has not stored it.
     pub erasure_sequence: Option<i64>,
+    /// Those of its [past](super::past), under which its keys may have their schemas.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_names: Vec<String>,
 }
 
 /// A topic whose deletion is final. A broker that has missed the deletion may remove its logs only because of this note.

@@ -25,6 +25,10 @@ pub struct Entry {
     pub topic_id: String,
     /// The text of its [`Order`].
     pub order: String,
+    /// The ids that the topic had before its shrinks. A second note has them at the end of its name, because Kalda 0.2
+    /// reads only names of four words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_ids: Vec<String>,
 }
 
 /// The entries that a client may see.
@@ -85,7 +89,13 @@ impl Entry {
             return None;
         };
         let (topic, topic_id, order) = (topic.to_owned(), topic_id.to_owned(), value.to_owned());
-        Some(Self { sequence: sequence.parse().ok()?, topic, topic_id, order })
+        Some(Self {
+            sequence: sequence.parse().ok()?,
+            topic,
+            topic_id,
+            order,
+            earlier_ids: Vec::new(),
+        })
     }
 
     /// `None` if a later release has written it in another form.

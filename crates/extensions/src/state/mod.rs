@@ -8,6 +8,7 @@ pub mod ledger;
 pub mod life;
 pub mod lineage;
 pub mod mirror;
+pub mod past;
 pub mod queue;
 pub mod shrink;
 pub mod store;

@@ -58,6 +58,7 @@ impl Reading {
         // The plus of a time zone arrives as a blank.
         let since = call.text("timestamp").map(|time| formats::timestamp(&time.replace(' ', "+")));
         let selection = Selection {
+            isolation_level: None,
             topic: call.name("topic").to_owned(),
             partition: call.number("partition")?.or(call.parsed("partition")?),
             start: start(call)?.unwrap_or(start_default),

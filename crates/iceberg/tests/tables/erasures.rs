@@ -10,7 +10,7 @@ pub(crate) fn erasure(scene: &Scene, target: ErasureTarget, end: i64) -> Erasure
     let bounds = [(0, Bound { end, epoch: 0 })].into();
     let order =
         Order { id: 1, time_ms: 0, by: String::new(), target, bounds, set_aside: SetAside::Await };
-    Erasure::new(order, "t", &scene.wish.source_id)
+    Erasure::new(order, "t", vec![scene.wish.source_id.clone()])
 }
 
 pub(crate) async fn finish(erasure: &mut Erasure, scene: &Scene) -> Result<(), Error> {
@@ -105,18 +105,18 @@ async fn a_noted_table_is_found_without_its_marker_and_missed_without_its_metada
     scene.turn().await.unwrap();
     let (warehouse, noted) = (scene.warehouse(), ["s3://lake/of/kalda/t".to_owned()]);
     scene.bucket.delete("topic-tables/of-t/of-t/kalda.t").await.unwrap();
-    assert_eq!(warehouse.find_all(["t", ""], &noted).await, Ok(true));
+    assert_eq!(warehouse.find_all("t", &[], &noted).await, Ok(true));
     finish(&mut erasure(&scene, ErasureTarget::Offset, 1), &scene).await.unwrap();
     assert_eq!(scene.keys().await, "");
     let elsewhere = "s3://other/kalda/t".to_owned();
     assert_eq!(
-        warehouse.find_all(["t", ""], std::slice::from_ref(&elsewhere)).await,
+        warehouse.find_all("t", &[], std::slice::from_ref(&elsewhere)).await,
         Err(missing(&elsewhere, "t"))
     );
     for key in [scene.objects(".json"), scene.objects(".text")].concat() {
         scene.bucket.delete(&key).await.unwrap();
     }
-    assert_eq!(warehouse.find_all(["t", ""], &noted).await, Err(missing(&noted[0], "t")));
+    assert_eq!(warehouse.find_all("t", &[], &noted).await, Err(missing(&noted[0], "t")));
 }
 
 #[tokio::test]

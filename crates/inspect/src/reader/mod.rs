@@ -352,6 +352,7 @@ fn consumer(client: &Client, selection: &Selection) -> Result<Consumer, Error> {
     let mut own = vec![("auto.offset.reset", "none"), ("allow.auto.create.topics", "false")];
     // A fetch beyond the end would delay the next request on its connection.
     own.extend((selection.end != End::Never).then_some(("fetch.max.wait.ms", "20")));
+    own.extend(selection.isolation_level.map(|level| ("isolation.level", level)));
     // Little more than a chunk of the index.
     own.extend((selection.keys != Keys::All).then_some(("max.partition.fetch.bytes", "262144")));
     match selection.filter.is_empty() {

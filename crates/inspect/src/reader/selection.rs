@@ -76,6 +76,8 @@ pub struct Selection {
     pub loads_schemas: bool,
     /// How long to wait for a partition to get a leader.
     pub patience: Duration,
+    /// In place of the client's `isolation.level`.
+    pub isolation_level: Option<&'static str>,
 }
 
 impl Selection {
@@ -93,6 +95,7 @@ impl Selection {
             filter: RecordFilter::default(),
             schemas: Arc::default(),
             loads_schemas: false,
+            isolation_level: None,
             // Longer than the controller needs to replace a frozen leader.
             patience: Duration::from_secs(30),
         }

@@ -42,6 +42,8 @@ pub struct ErasedTopic<'a> {
     pub name: &'a str,
     /// Its id.
     pub id: &'a str,
+    /// Its ids before shrinks, under whichever name.
+    pub earlier_ids: &'a [String],
 }
 
 /// What an erasure has done in the backups.
@@ -122,11 +124,9 @@ impl Repository {
             for piece in manifest.pieces() {
                 all.used.entry(piece.pack).or_default().insert((piece.at, piece.len));
             }
-            for topic in manifest
-                .topics
-                .into_iter()
-                .filter(|it| it.id == wanted.id || it.name == wanted.name)
-            {
+            for topic in manifest.topics.into_iter().filter(|it| {
+                it.id == wanted.id || it.name == wanted.name || wanted.earlier_ids.contains(&it.id)
+            }) {
                 let is_earlier = topic.id != wanted.id;
                 for (index, partition) in (0..).zip(topic.partitions) {
                     let selection = if is_earlier {

@@ -3,7 +3,7 @@
 //! The source remembers its erasures in a ledger. For each topic, the hold of the mirror has the last entry that is applied
 //! here. So an erasure in the source can wait for the mirror, and another broker can take over the duty.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kalda_client::OffsetSpec::Latest;
@@ -78,7 +78,7 @@ impl Erasures {
         }
         for topic in new {
             let followed = self.topics.entry(topic.id.to_string()).or_default();
-            if followed.copies.is_empty() {
+            if followed.copies.is_empty() && followed.earlier_ids().is_empty() {
                 *followed = Followed { sequence: ledger.last_sequence, ..Followed::default() };
             }
         }
@@ -116,7 +116,16 @@ impl Erasures {
             origin.into_iter().for_each(|(_, id)| by_origin.entry(id).or_default().push(copy));
         }
         for (id, followed) in &mut self.topics {
-            let copies = by_origin.remove(id.as_str()).unwrap_or_default();
+            let mut ids = followed.earlier_ids();
+            ids.insert(id);
+            let copies = Vec::from_iter(
+                ids.into_iter().filter_map(|id| by_origin.get(id)).flatten().copied(),
+            );
+            let is_present = |copy: &TopicDescription| {
+                by_origin
+                    .get(id.as_str())
+                    .is_some_and(|own| own.iter().any(|one| one.id == copy.id))
+            };
             let names = Vec::from_iter(copies.iter().map(|copy| copy.name.clone()));
             if followed.copies != names {
                 (followed.copies, followed.erased_copies, followed.report) = (names, 0, None);
@@ -124,7 +133,7 @@ impl Erasures {
             while let Some(copy) =
                 copies.get(followed.erased_copies).filter(|_| began.elapsed() < ROUND_MAX)
             {
-                match followed.step(target, copy).await {
+                match followed.step(target, copy, is_present(copy)).await {
                     Ok(true) => continue,
                     Ok(false) => problems.extend(followed.lateness().map(|why| problem(copy, why))),
                     Err(error) => problems.push(problem(copy, error)),
@@ -137,7 +146,7 @@ impl Erasures {
 
     /// The last applied entry of each topic that follows the source, by its name, with its id there.
     ///
-    /// If the source has replaced a topic, as a shrink does, the old copy can have the same records at other offsets. It
+    /// If the source has restored a topic, or created it again, the old copy can have the same records. It
     /// follows none of the new topic's entries, so erasures there wait until an operator deletes it.
     pub(super) fn sequences(
         &self,
@@ -154,14 +163,24 @@ impl Erasures {
 }
 
 impl Followed {
-    /// Returns whether it has completed an erasure.
-    async fn step(&mut self, target: &Admin, copy: &TopicDescription) -> Result<bool> {
+    /// The ids that the topic had before its shrinks, as far as erasures are due.
+    fn earlier_ids(&self) -> BTreeSet<&str> {
+        self.due.iter().flat_map(|(entry, _)| &entry.earlier_ids).map(String::as_str).collect_tree()
+    }
+
+    /// Returns whether it has completed an erasure. A copy from before a shrink has other offsets than a present one.
+    async fn step(
+        &mut self,
+        target: &Admin,
+        copy: &TopicDescription,
+        is_present: bool,
+    ) -> Result<bool> {
         let topic = copy.name.as_str();
         let Some((entry, since)) = self.due.first() else { return Ok(false) };
         let report = match &mut self.report {
             Some(report) => report,
             None => {
-                let Some(order) = entry.order() else {
+                let Some(mut order) = entry.order() else {
                     return refuse("its order needs a later release of Kalda");
                 };
                 let ends = requests::offsets(target, requests::partitions(copy), Latest).await?;
@@ -170,6 +189,17 @@ impl Followed {
                 }
                 let end =
                     |index| ends.get(&TopicPartition::new(topic, index)).copied().unwrap_or(0);
+                if !is_present {
+                    if order.target == ErasureTarget::Offset {
+                        return refuse(
+                            "it names an offset, and this copy is from before a shrink. Delete and purge the copy",
+                        );
+                    }
+                    let whole = |at: &TopicPartition| {
+                        (at.partition, Bound { end: end(at.partition), epoch: 0 })
+                    };
+                    order.bounds = ends.keys().map(whole).collect_tree();
+                }
                 let is_copied = order.bounds.iter().all(|(index, bound)| bound.end <= end(*index));
                 if !is_copied && since.elapsed() < FETCH_MAX {
                     return Ok(false);

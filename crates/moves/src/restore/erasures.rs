@@ -65,6 +65,7 @@ impl Erasures {
         for entry in &ledger.entries {
             let is_named = |topic: &&Restoring<'_>| {
                 entry.topic_id == topic.saved.id
+                    || entry.earlier_ids.contains(&topic.saved.id)
                     || entry.topic == topic.saved.name
                     || entry.topic == topic.name
             };

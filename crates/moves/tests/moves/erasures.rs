@@ -28,7 +28,7 @@ pub(super) async fn erase_key(cluster: &Cluster, key: &[u8]) {
 }
 
 fn topic_of((cluster_id, id): &(String, String)) -> erase::ErasedTopic<'_> {
-    erase::ErasedTopic { cluster_id, name: "t", id }
+    erase::ErasedTopic { cluster_id, name: "t", id, earlier_ids: &[] }
 }
 
 /// The ids of the cluster and of the topic `t`.

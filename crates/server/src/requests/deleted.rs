@@ -116,6 +116,7 @@ mod tests {
                 until_ms: 1,
                 source: None,
                 erasure_sequence: None,
+                earlier_names: Vec::new(),
             };
             for (name, value) in notes(Uuid(id), &head, &partitions, &ConfigMap::new()) {
                 let record = ConfigRecord {

@@ -227,7 +227,8 @@ async fn has_tables(broker: &Broker, topic: &TopicImage) -> Result<bool, Error> 
     let noted = locations(&broker.node.image(), topic);
     match (broker.tables.warehouse(&broker.node, false)?, noted.first()) {
         (Some(warehouse), _) => {
-            match warehouse.find_all([&topic.name, &topic.id.to_string()], &noted).await? {
+            let ids = broker.node.image().all_ids(topic);
+            match warehouse.find_all(&topic.name, &ids, &noted).await? {
                 true => Ok(true),
                 false => check_is_mounted(&broker.node.image(), &warehouse).await.map(|()| false),
             }

@@ -276,7 +276,7 @@ async fn erase(broker: &Broker, all: &mut Erasures) -> bool {
     for key in due {
         let order = orders_of(&image, &key.0).into_iter().find(|it| it.id == key.1);
         let Some((order, topic)) = order.zip(image.topics.by_name(&key.0)) else { continue };
-        let new = || (Erasure::new(order, &topic.name, &topic.id.to_string()), i64::MIN);
+        let new = || (Erasure::new(order, &topic.name, image.all_ids(topic)), i64::MIN);
         let (erasure, due_ms) = all.entry(key.clone()).or_insert_with(new);
         if *due_ms > now_ms(broker) {
             continue;

@@ -85,6 +85,7 @@ pub(super) static INTERNAL: &[ConfigKey] = &[
     topic("shrink.offsets", String, None, Any, &[], "Where consumers with offsets from before a shrink continue. kalda topic shrink sets it."),
     topic("shrink.paused", String, None, Any, &[], "The copy for which the producers of this topic wait. kalda topic shrink sets it."),
     topic("store.earlier.ids", String, None, Any, &[], "The ids that this topic had before a shrink or a restore. Those commands set it."),
+    topic("store.earlier.topics", String, None, Any, &[], "The names and ids that this topic had before an undelete or a shrink. Only the controller sets it."),
     topic("store.name", String, None, Any, &[], "The name of this topic in the object store. kalda topic undelete --as sets it."),
     topic("store.recovery", String, None, Any, &[], "The topic in the object store after whose records the logs begin. kalda store recover sets it."),
     topic("store.restoring", String, None, Any, &[], "Makes producers wait until the topic is filled. kalda restore sets it."),

@@ -58,7 +58,8 @@ impl Erasures {
             let order = orders_of(&image, &name).into_iter().find(|order| order.id == id);
             let (Some(order), Some(topic)) = (order, image.topics.by_name(&name)) else { continue };
             let ids = (node.cluster_id.to_string(), topic.id.to_string());
-            let topic = ErasedTopic { cluster_id: &ids.0, name: &name, id: &ids.1 };
+            let earlier_ids = &image.past(&name).ids_before(topic.id);
+            let topic = ErasedTopic { cluster_id: &ids.0, name: &name, id: &ids.1, earlier_ids };
             match async { repository.clone()?.erase(topic, &order).await }.await {
                 Ok(ErasedInBackups { count, unreached }) => {
                     tracing::info!(

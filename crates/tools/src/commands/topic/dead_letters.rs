@@ -10,7 +10,7 @@ use kalda_extensions::state::lineage::{Lineage, Offsets};
 use kalda_inspect::reader::Selection;
 use kalda_model::{TopicId, Tree as _};
 use kalda_moves::erase::LetterTopic;
-use kalda_moves::erase::{self, Order, Wanted};
+use kalda_moves::erase::{self, ErasureTarget, Order, Wanted};
 use kalda_operations::dead_letter::Origin;
 use kalda_operations::names;
 
@@ -119,7 +119,11 @@ impl Pursuit {
         if self.ids.values().any(|other| *other == id) {
             return Ok(false);
         }
+        let is_by_offset = erasure.orders[0].target == ErasureTarget::Offset;
         Ok(match self.lineage.offsets_since(id) {
+            Some(Offsets::Other) if is_by_offset => {
+                return Err("some are from before a shrink, and have other offsets. Erase by key to reach them".to_owned());
+            }
             Some(Offsets::Same) => is_covered || has_key,
             Some(Offsets::Other) => has_key,
             None => has_name && has_key,

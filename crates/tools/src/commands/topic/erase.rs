@@ -122,9 +122,11 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
         return withdraw(admin, &topics[0], id).await;
     }
     let mut outcome = Ok(());
-    for Deleted { head, .. } in deleted.iter().filter(|topic| !topics.contains(&topic.head.name)) {
+    for Deleted { id, head, .. } in
+        deleted.iter().filter(|topic| !topics.contains(&topic.head.name))
+    {
         complain!(
-            "Incomplete: {} is deleted, and nothing was erased there. Undelete it and repeat the command, or purge it.",
+            "Incomplete: {} is deleted, and nothing was erased there. Undelete it with --id={id} and repeat the command, or purge it.",
             head.name
         );
         outcome = Err(Failure::Code(INCOMPLETE));
@@ -276,7 +278,7 @@ async fn order(
         }
         preview::check(client, topic, wanted).await?;
         let spelled = match key {
-            Some(key) => erase_keys::of(client, &schemas, (topic, partition), key).await?,
+            Some(key) => erase_keys::of(client, &schemas, (topic, partition), deleted, key).await?,
             None => Spelled::default(),
         };
         let keys = spelled.keys.clone();

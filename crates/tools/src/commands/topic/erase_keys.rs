@@ -9,6 +9,8 @@ use kalda_inspect::keys::{Key, Meaning};
 use kalda_inspect::polling::Polling;
 use kalda_inspect::reader::Selection;
 use kalda_inspect::schemas::Schemas;
+use kalda_operations::deleted::Deleted;
+use kalda_operations::names;
 
 use super::erase_read::read;
 use crate::failure::{Failure, Outcome};
@@ -30,9 +32,13 @@ pub(super) async fn of(
     client: &Client,
     schemas: &Arc<Schemas>,
     (topic, partition): (&str, Option<i32>),
+    deleted: &[Deleted],
     key: Key<'_>,
 ) -> Outcome<Spelled> {
-    let (mut meaning, mut doubts) = (meaning(schemas, topic, key).await?, Vec::new());
+    let mut earlier = names::past(&client.admin(), topic).await?.names();
+    let namesakes = deleted.iter().filter(|deleted| deleted.head.name == topic);
+    earlier.extend(namesakes.flat_map(|deleted| deleted.head.earlier_names.clone()));
+    let (mut meaning, mut doubts) = (meaning(schemas, topic, &earlier, key).await?, Vec::new());
     // Without records to say which of the usual spellings the topic has, the erasure takes all.
     let mut unseen = Vec::new();
     if let Some(name) = meaning.reused_name() {
@@ -62,10 +68,15 @@ pub(super) async fn of(
     Ok(Spelled { keys, doubts })
 }
 
-async fn meaning(schemas: &Schemas, topic: &str, key: Key<'_>) -> Outcome<Meaning> {
+async fn meaning(
+    schemas: &Schemas,
+    topic: &str,
+    earlier: &[String],
+    key: Key<'_>,
+) -> Outcome<Meaning> {
     let wait = Polling::start();
     loop {
-        match Meaning::of(schemas, topic, key).await {
+        match Meaning::of_renamed(schemas, topic, earlier, key).await {
             Ok(meaning) => return Ok(meaning),
             Err(error)
                 if error.status() >= 500

@@ -33,9 +33,13 @@ fn run(request: &Request) -> Outcome {
 }
 
 pub(crate) async fn send_back(parsed: &Parsed, mut settings: Properties, topic: &str) -> Outcome {
-    redrive::configure(&mut settings, topic);
+    let group =
+        redrive::group_of(&client(parsed, settings.clone(), "adminclient-1")?.admin(), topic)
+            .await?;
+    redrive::configure(&mut settings, &group);
     let actor = Actor::of(&client(parsed, settings, "adminclient-1")?);
-    let mut run = Redrive::new(actor, topic, parsed.values("trust").map(str::to_owned).collect());
+    let mut run =
+        Redrive::new(actor, [topic, &group], parsed.values("trust").map(str::to_owned).collect());
     let outcome = run.run().await;
     print_line(&format!("{} records were sent back to their topics.", run.sent))?;
     if run.lost > 0 {
@@ -48,10 +52,7 @@ pub(crate) async fn send_back(parsed: &Parsed, mut settings: Properties, topic: 
         complain!("Not sent: {}. {why}", counted(*count, "dead letter"));
     }
     if !run.pending.is_empty() {
-        complain!(
-            "The next run tries them again. `kalda queue drop {}` gives them up.",
-            redrive::group_of(topic)
-        );
+        complain!("The next run tries them again. `kalda queue drop {group}` gives them up.");
     }
     outcome?;
     if run.lost > 0 || !run.pending.is_empty() {
