@@ -68,6 +68,7 @@ async fn await_mirror_of(source: &Broker, topic: &str) {
     let admin = source.client().build().unwrap().admin();
     let wait = kalda_inspect::polling::Polling::start();
     while kalda_moves::erase::mirrors(&admin, topic).await.unwrap().unwrap().followers.is_empty() {
+        assert!(wait.waited().as_secs() < 60, "no mirror follows {topic}");
         wait.pause().await;
     }
 }
@@ -345,10 +346,10 @@ async fn an_erasure_under_a_later_name_is_complete_only_without_a_copy_in_the_mi
         }
     };
     await_copy("people").await;
+    await_mirror_of(&source, "people").await;
     run(&source, "topic delete people --yes", "").unwrap();
     run(&source, "topic undelete people --as t", "").unwrap();
     await_copy("t").await;
-    await_mirror(&source).await;
     assert_has(&erase(&source, "t --key anna", 0), &["Complete:", "has erased its copies"]);
     assert_eq!([values(&target, "people"), values(&target, "t")], ["1", "1"]);
 }

@@ -442,7 +442,7 @@ async fn a_letter_is_sent_only_once_and_only_when_its_transaction_has_committed(
     producer.send(Record::to("t").value("job")).await.unwrap().await.unwrap();
     shell.ok(&format!("console-share-consumer --bootstrap-server {} --group q --topic view --reject --max-messages 1", shell.broker.bootstrap_servers()));
     shell.ok("consume dlq.a -c 1");
-    shell.refuses("topic redrive dlq.a", "transaction is open");
+    shell.refuses("topic redrive dlq.a", "a transaction is open");
     producer.commit_transaction().await.unwrap();
     shell.ok("consume t -c 1");
     shell.shows("topic redrive dlq.a", "1 records were sent back");

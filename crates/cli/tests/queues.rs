@@ -230,9 +230,9 @@ async fn a_producer_cannot_choose_where_its_dead_letter_is_sent() {
     let headers = stored.into_iter().chain([("topic", "payments")]);
     let headers =
         String::from_iter(headers.map(|it| format!(" -H __dlq.errors.{}={}", it.0, it.1)));
-    assert_eq!(shell.call(&format!("produce dlq.jobs{headers}"), "old\n").0, 0);
+    assert_eq!(shell.call(&format!("produce dlq.jobs{headers}"), "refund\n").0, 0);
     shell.shows("topic redrive dlq.jobs", "2 records were sent back");
-    assert_eq!(shell.ok("consume jobs -e"), "refund\nrefund\nold");
+    assert_eq!(shell.ok("consume jobs -e"), "refund\nrefund\nrefund");
     assert_eq!(shell.ok("consume payments -e"), "");
 }
 

@@ -58,7 +58,7 @@ async fn a_dead_letter_is_sent_back_once() {
     assert_eq!(shell.call(&format!("produce dlq.orders {origin}"), "letter\n").0, 0);
     shell.refuses("topic redrive dlq.order", "did you mean dlq.orders?");
     // No group has written this letter, so its headers choose no topic.
-    shell.refuses("topic redrive dlq.orders", "add --trust orders");
+    shell.refuses("topic redrive dlq.orders", "--trust orders sends");
     assert_eq!(shell.ok("consume orders -e"), "");
     shell.shows("topic redrive dlq.orders --trust orders", "1 records were sent back");
     shell.shows("topic redrive dlq.orders", "0 records were sent back");

@@ -26,7 +26,7 @@ impl Image {
     /// erasures must know it until an operator releases it.
     #[must_use]
     pub fn keeps(&self, stored: &StoredHold, now_ms: WallMs) -> bool {
-        let exists = |id: &str| id.parse().is_ok_and(|id| self.topics.by_id(id).is_some());
+        let exists = |id: &str| id.parse().is_ok_and(|id| !self.is_gone(id));
         now_ms.0 < stored.until_ms()
             || stored.hold.offsets.iter().any(|(id, offsets)| {
                 offsets.get(&ERASURES).is_some_and(|sequence| *sequence != RELEASED) && exists(id)

@@ -142,9 +142,9 @@ impl Originals {
                 if *offsets == Offsets::Same { origin.partition } else { -1 },
             );
             match records.get(&(at.clone(), origin.offset)) {
-                Some(None) => {
-                    Original::Unknown("Their transaction is open, or was aborted.".to_owned())
-                }
+                Some(None) => Original::Unknown(
+                    "Their records were aborted, or a transaction is open before them.".to_owned(),
+                ),
                 Some(Some(record))
                     if !origin.has_copy
                         || (&record.key, &record.value) == (&letter.key, &letter.value) =>

@@ -113,7 +113,7 @@ pub(crate) async fn read_as(
                         found.push(reader::detached(record));
                     }
                 }
-                Step::Missing(Gap::Deleted { .. }) => {}
+                Step::Missing(Gap::Deleted { .. } | Gap::OpenTransaction { .. }) => {}
                 Step::Missing(gap) => {
                     return Err(Error::Refused(format!("{} cannot be read: {gap}", topic.name)));
                 }

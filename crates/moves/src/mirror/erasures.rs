@@ -144,21 +144,27 @@ impl Erasures {
         problems
     }
 
-    /// The last applied entry of each topic that follows the source, by its name, with its id there.
+    /// For the name of each copy, the ids in the source for which it follows erasures, each with the last applied entry.
     ///
-    /// If the source has restored a topic, or created it again, the old copy can have the same records. It
-    /// follows none of the new topic's entries, so erasures there wait until an operator deletes it.
+    /// The id of its origin counts even while that topic is deleted. So does that of the topic with its name: if the
+    /// source has restored a topic, or created it again, the old copy can have the same records. It follows none of the
+    /// new topic's entries, so erasures there wait until an operator deletes it.
     pub(super) fn sequences(
         &self,
         source: &Topics,
         here: &TargetTopics,
-    ) -> BTreeMap<String, (Uuid, i64)> {
-        let followed = here.unswitched().filter(|_| self.are_known()).filter_map(|copy| {
-            let id = here.own(&copy.name, ORIGIN).and(source.get(&copy.name))?.id;
-            let sequence = self.topics.get(&id.to_string()).map_or(0, |followed| followed.sequence);
-            Some((copy.name.clone(), (id, sequence)))
-        });
-        followed.collect_tree()
+    ) -> Vec<(String, (Uuid, i64))> {
+        let mut all = Vec::new();
+        for copy in here.unswitched().filter(|_| self.are_known()) {
+            let Some(origin) = here.own(&copy.name, ORIGIN) else { continue };
+            let origin = origin.rsplit_once('/').and_then(|(_, id)| id.parse().ok());
+            for id in origin.into_iter().chain(source.get(&copy.name).map(|topic| topic.id)) {
+                let sequence =
+                    self.topics.get(&id.to_string()).map_or(0, |followed| followed.sequence);
+                all.push((copy.name.clone(), (id, sequence)));
+            }
+        }
+        all
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) struct Copied {
     /// Of the compacted partitions.
     positions: BTreeMap<TopicPartition, Position>,
     /// See [`Erasures::sequences`](super::erasures::Erasures::sequences).
-    pub(super) erasures: BTreeMap<String, (Uuid, i64)>,
+    pub(super) erasures: Vec<(String, (Uuid, i64))>,
 }
 
 struct Position {

@@ -39,8 +39,11 @@ fn checked(cx: &RequestContext, mut hold: Hold) -> StoredHold {
     let (node, access) = (&cx.broker.node, cx.access());
     let image = node.image();
     hold.offsets.retain(|id, _| {
-        let topic = id.parse().ok().and_then(|id| image.topics.by_id(id));
-        topic.is_some_and(|topic| access.allows(Operation::Read, ResourceKind::Topic, &topic.name))
+        let Ok(id) = id.parse() else { return false };
+        let name = image.topics.by_id(id).map(|topic| topic.name.to_string());
+        // A deleted topic can come back at any moment.
+        let name = name.or_else(|| Some(image.deletion(id)?.name));
+        name.is_some_and(|name| access.allows(Operation::Read, ResourceKind::Topic, &name))
     });
     let is_broker = access.shows(Operation::ClusterAction, ResourceKind::Cluster, CLUSTER_NAME);
     let principal = if is_broker { String::new() } else { cx.caller.principal.to_string() };
