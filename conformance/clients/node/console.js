@@ -14,7 +14,7 @@ const { leaveTransaction } = require("./hanging");
 const [url, bootstrap, registryPort, kalda, executablePath] = process.argv.slice(2);
 const pictures = process.env.SCREENSHOTS;
 /** The steps provoke refusals at these addresses. */
-const REFUSED = /\/api\/groups\/(typo|billing\/(preview|offsets))$/;
+const REFUSED = /\/api\/(groups\/typo|plan|apply)$/;
 
 async function main() {
   const browser = await chromium.launch({ executablePath, args: ["--no-sandbox"] });
@@ -66,7 +66,7 @@ async function firstPage(page) {
   const bodies = [];
   page.on("response", (response) => bodies.push(response.body().catch(() => "")));
   await open(page, "/");
-  await text(page, "Everything is available");
+  await text(page, "All brokers and partitions are available");
   const size = (await Promise.all(bodies)).reduce((sum, body) => sum + body.length, 0);
   assert(size < 300_000, `the first page has ${size} bytes`);
   await text(page, "active controller");
@@ -338,7 +338,7 @@ async function reset(page) {
   await dialog.getByText("since the plan").waitFor();
   await dialog.getByText("Afterwards the group has 30 records to read.").waitFor();
   await dialog.getByLabel("Partition").fill("3");
-  await dialog.getByText("There is no partition 3.").waitFor();
+  await dialog.getByText("There is no partition orders-3.").waitFor();
   await dialog.getByLabel("Partition").fill("");
   await dialog.getByLabel("Move").selectOption("earliest");
   await dialog.getByText("Afterwards the group has 400 records to read.").waitFor();

@@ -183,7 +183,8 @@ async function removal(page, bob, bobsPage) {
   await page.getByRole("row", { name: /^bob .* 8 / }).waitFor();
   await fill(page, "Remove bob");
   await text(page, "8 ACLs of bob");
-  await submit(page);
+  await page.locator("dialog .main").press("Enter");
+  await text(page, "Removed user bob (ACLs: 8,");
   // Without ACLs alone, the open connection would get an empty list.
   await assert.rejects(bob.listTopics());
   await bobsPage.goto("/topics");

@@ -11,7 +11,7 @@ const SECONDS_MAX = 15;
 
 /** What each page says while all is well. None has a problem then. */
 const PAGES = {
-  "/": /Everything is available/,
+  "/": /All brokers and partitions are available/,
   "/topics": /lonely\s+available.*orders\s+available/s,
   "/topics/lonely": /about 2 records.*second/s,
   "/topics/orders?live=1": /Waiting for new records/,

@@ -356,6 +356,8 @@ impl Steps for DeleteUser {
     async fn apply(&self, actor: &Actor, done: &mut Done) -> Result<()> {
         if !self.is_password_only {
             done.notes = users::remove(&actor.admin(), &self.name).await?;
+            // The report has the effect.
+            done.effects.clear();
         } else if users::remove_passwords(&actor.admin(), &self.name).await? == 0 {
             return Err(Error::Missing(format!("{} has no password in this cluster.", self.name)));
         }

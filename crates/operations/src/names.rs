@@ -48,7 +48,7 @@ impl Named {
     /// Takes the present name and id of the topic, and returns whether its offsets still mean the same.
     ///
     /// It follows the id through `undelete --as`. It follows a shrink, a restore and a mirror only under the same name,
-    /// because whoever may alter a topic can claim any earlier id for it.
+    /// because a user who may alter a topic can claim any earlier id for it.
     pub(crate) async fn follow(&mut self, admin: &Admin) -> Result<Offsets> {
         let wanted = self.topic_id()?;
         let mut all = admin.list_named_or_all_topics(std::slice::from_ref(&self.name)).await?;

@@ -160,7 +160,7 @@ impl Seek {
                     new,
                     end: place.end,
                 }),
-                None if self.scopes.is_empty() => {}
+                None if self.scopes.iter().all(|scope| scope.partitions.is_none()) => {}
                 None => {
                     return Err(Error::Invalid(format!(
                         "The group has no offset in {at} to shift."
@@ -310,9 +310,9 @@ impl Steps for Seek {
         }
         self.cover_uncommitted(&admin, &committed).await?;
         if self.moves.is_empty() {
-            return Err(Error::Invalid(
-                "The group has no offsets. Name a topic with -t.".to_owned(),
-            ));
+            let advice =
+                if self.scopes.is_empty() { ". Name a topic with -t" } else { " to shift" };
+            return Err(Error::Invalid(format!("The group has no offsets{advice}.")));
         }
         self.moves.sort_by_key(Move::at);
         for Move { topic, partition, current, new, .. } in &self.moves {

@@ -302,7 +302,7 @@ pub(crate) async fn set_password(admin: &Admin, name: &str, password: &str) -> R
     Ok(())
 }
 
-/// Removes the password, the ACLs and the quotas of a user, and returns sentences about what remains. Kalda's
+/// Removes the password, the ACLs and the quotas of a user, and returns a report in sentences. Kalda's
 /// nodes then close the connections that used the password.
 ///
 /// # Errors
@@ -320,7 +320,7 @@ pub(crate) async fn remove(admin: &Admin, name: &str) -> Result<Vec<String>, Err
     if passwords + acls + quotas == 0 {
         return Err(absent(name));
     }
-    let mut report = Vec::new();
+    let mut report = vec![format!("Removed user {name} (ACLs: {acls}, quotas: {quotas}).")];
     if passwords == 0 {
         let text = "The cluster had no password for it: remove its account where it is defined.";
         report.push(format!("{text} ACLs that deny remain."));

@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 
+use kalda_operations::Error;
 use kalda_operations::Operation;
 use kalda_operations::positions::Target;
 use kalda_operations::seek::{Move, Seek};
@@ -28,7 +29,10 @@ pub(super) fn run(request: &Request) -> Outcome {
     seek.creates = parsed.has("new");
     request.connected(async |client| {
         let actor = request.actor(client)?;
-        let plan = actor.plan(seek.into()).await?;
+        let plan = actor.plan(seek.into()).await.map_err(|error| match error {
+            Error::Missing(why) => Error::Refused(why),
+            other => other,
+        })?;
         let Operation::Seek(Seek { moves, .. }) = &plan.operation else {
             unreachable!("a plan keeps its kind")
         };

@@ -126,7 +126,7 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
         deleted.iter().filter(|topic| !topics.contains(&topic.head.name))
     {
         complain!(
-            "Incomplete: {} is deleted, and nothing was erased there. Undelete it with --id={id} and repeat the command, or purge it.",
+            "Incomplete: {} is deleted, and nothing was erased there. Undelete it with --id={id} and repeat the command, or purge it. To erase from its tables and backups, create it again.",
             head.name
         );
         outcome = Err(Failure::Code(INCOMPLETE));

@@ -15,7 +15,7 @@ use crate::report::counted;
 pub(super) fn command() -> Command {
     Command::of_cluster("redrive", "Sends the records of a dead letter topic back to their topics.", run)
         .notes("Each dead letter is sent once. Every group of its topic receives the record again. A letter that cannot be sent stays for the next run.")
-        .needs("Read on the dead letter topic, Write on the other topics, Describe and DescribeConfigs on the groups of the letters, and Read and AlterConfigs on the group redrive-TOPIC")
+        .needs("Read on the dead letter topic, Write and Read on the other topics, Describe and DescribeConfigs on the groups of the letters, and Read and AlterConfigs on the group redrive-TOPIC")
         .example("topic redrive dlq.orders")
         .args([
             operand("TOPIC"),
