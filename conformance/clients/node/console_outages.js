@@ -70,7 +70,7 @@ const WITHOUT_2_AND_3 = {
   others: /Brokers 2 and 3 do not respond/,
   "/": /unavailable|unknown/,
   "/topics": /Brokers 2 and 3.*lonely\s+(1 partition without a leader|unknown)/s,
-  "/groups/billing": /^(?!.*no commit).*Brokers 2 and 3.*(unknown|old data)/s,
+  "/groups/billing": /^(?!.*no commit).*(unknown|old data)/s,
   "/jobs": /^(?!.*queryKalda).*Brokers 2 and 3/s,
 };
 

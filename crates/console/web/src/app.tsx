@@ -1,5 +1,5 @@
 // The frame around every page: login, navigation and shortcuts.
-import { useCallback, useEffect, useRef, useState } from "preact/hooks";
+import { useCallback, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type Session, get, post, useData, useOutdated } from "./api";
 import { Dialogs } from "./dialog";
 import { duration } from "./format";
@@ -89,7 +89,7 @@ function Frame({ session, onChange }: { session: Session; onChange: (session: Se
   // Screen readers and the keyboard go on at the new page.
   const shown = place.parts.join("/");
   const last = useRef(shown);
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (last.current !== shown) document.getElementById("main")?.focus({ preventScroll: true });
     last.current = shown;
   }, [shown]);

@@ -31,7 +31,7 @@ export function DeletedTopics() {
           { name: "Size", right: true, wide: true, sort: (topic) => topic.size, cell: (topic) => bytes(topic.size) },
           { name: "Deleted", sort: (topic) => topic.deletedAt, cell: (topic) => <span class="sentence">{moment(topic.deletedAt)}</span> },
           { name: "Kept until", wide: true, cell: (topic) => moment(topic.keptUntil) },
-          { name: "", right: true, cell: (topic) => allowsChanges && <Actions topic={topic} onPurged={reload} /> },
+          { name: "Actions", right: true, cell: (topic) => allowsChanges && <Actions topic={topic} onPurged={reload} /> },
         ]}
       />
     </Card>

@@ -98,7 +98,7 @@ function HangingOnes() {
               { name: "Since offset", right: true, cell: (it) => count(it.startOffset) },
               { name: "Open for", right: true, cell: (it) => duration(it.ageMs) },
               {
-                name: "",
+                name: "Actions",
                 cell: (it) =>
                   session.allowsChanges && (
                     <Action
