@@ -244,6 +244,7 @@ inBrowser(executablePath, url, async (logIn) => {
   await exactRole(page, admin, logIn);
   await movedOffsets(await logIn("root", password), admin);
   await removal(page, bob, bobsPage);
-  await undo(page, admin);
+  // kafkajs would keep asking for the deleted topic.
+  await undo(page, await connect("root", password));
   assert.deepEqual((await admin.listTopics()).filter((name) => !name.startsWith("_")), ["secret"]);
 });
