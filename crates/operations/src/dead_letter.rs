@@ -10,6 +10,7 @@ use kalda_inspect::changes::history;
 use kalda_model::TopicId;
 use serde::Serialize;
 
+use crate::names::Successors;
 use crate::{Error, Named, Result, deleted, names, resend};
 
 /// The beginning of the headers that tell where a dead letter comes from.
@@ -183,7 +184,7 @@ impl Originals {
                 "The letters have no topic id, and the name {name} has belonged to several topics."
             )));
         }
-        let offsets = topic.follow(admin).await?;
+        let offsets = topic.follow_into(admin, Successors::Copies).await?;
         Ok((topic, offsets))
     }
 }

@@ -21,6 +21,15 @@ pub struct Named {
     pub id: Option<String>,
 }
 
+/// The topics with another id that a reference follows.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Successors {
+    /// Only the result of a shrink. A change that was meant for the original must not act on a copy.
+    Shrunk,
+    /// Also a restored or mirrored one, which has the same records. A user who may alter a topic can claim any id for it.
+    Copies,
+}
+
 impl Named {
     /// The topic that has this name now.
     pub fn now(name: impl Into<String>) -> Self {
@@ -47,9 +56,17 @@ impl Named {
 
     /// Takes the present name and id of the topic, and returns whether its offsets still mean the same.
     ///
-    /// It follows the id through `undelete --as`. It follows a shrink, a restore and a mirror only under the same name,
-    /// because a user who may alter a topic can claim any earlier id for it.
+    /// It follows the id through `undelete --as`, and through a shrink under the same name.
     pub(crate) async fn follow(&mut self, admin: &Admin) -> Result<Offsets> {
+        self.follow_into(admin, Successors::Shrunk).await
+    }
+
+    /// Like [`Self::follow`], with a choice of the topics that can take the place of the id under the same name.
+    pub(crate) async fn follow_into(
+        &mut self,
+        admin: &Admin,
+        successors: Successors,
+    ) -> Result<Offsets> {
         let wanted = self.topic_id()?;
         let mut all = admin.list_named_or_all_topics(std::slice::from_ref(&self.name)).await?;
         let owner = all.iter().find(|topic| topic.name == self.name).map(|topic| topic.id);
@@ -73,7 +90,15 @@ impl Named {
                 "The topic {name} with the id {id} is deleted. `kalda topic undelete` brings a topic back while the cluster keeps it."
             )));
         };
-        let Some(offsets) = lineage(admin, name).await?.offsets_since(id) else {
+        let offsets = match successors {
+            Successors::Shrunk => past(admin, name)
+                .await?
+                .ids_before(owner)
+                .contains(&id.to_string())
+                .then_some(Offsets::Other),
+            Successors::Copies => lineage(admin, name).await?.offsets_since(id),
+        };
+        let Some(offsets) = offsets else {
             return Err(Error::Missing(format!(
                 "The topic {name} with the id {id} was deleted; another one has its name now."
             )));

@@ -9,7 +9,7 @@ use kalda_protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 
-use super::cluster::{Cluster, topic};
+use super::cluster::{Cluster, Shutdown, topic};
 
 const NOW: WallMs = WallMs(1_000_000);
 const STAGING: &str = "__shrink-1";
@@ -25,6 +25,10 @@ impl Shrinking {
         let mut cluster = Cluster::with_brokers(3);
         cluster.create(vec![topic("t", 4, 2), topic("other", 1, 1)]);
         cluster.set("t", "retention.ms", "5");
+        Self::of(cluster)
+    }
+
+    fn of(cluster: Cluster) -> Self {
         let step = ShrinkStep {
             name: "t".into(),
             topic_id: cluster.image.topics.by_name("t").unwrap().id,
@@ -40,7 +44,10 @@ impl Shrinking {
     }
 
     fn paused() -> Self {
-        let mut it = Self::new();
+        Self::pause(Self::new())
+    }
+
+    fn pause(mut it: Self) -> Self {
         assert_eq!(it.send(ShrinkStep::BEGIN, 0), "");
         it.step.staging_id = it.cluster.image.topics.by_name(STAGING).unwrap().id;
         assert_eq!(it.send(ShrinkStep::REPLACE, 0), "the producers do not wait");
@@ -189,4 +196,15 @@ fn offsets_that_do_not_fit_are_refused() {
         assert_ne!(it.send(ShrinkStep::REPLACE, 1), "");
         assert_eq!(it.state(), (4, true, true));
     }
+}
+
+#[test]
+fn a_topic_with_the_default_number_of_replicas_still_grows_after_a_shrink() {
+    let mut cluster = Cluster::with_brokers(1);
+    cluster.create(vec![topic("t", 4, -1)]);
+    let mut it = Shrinking::pause(Shrinking::of(cluster));
+    assert_eq!(it.send(ShrinkStep::REPLACE, 1), "");
+    it.cluster.start(2, Shutdown::Clean);
+    it.cluster.heartbeat(1, |_| {});
+    assert_eq!(it.cluster.partition("t", 0).replicas.len(), 2);
 }
