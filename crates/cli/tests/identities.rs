@@ -192,7 +192,9 @@ async fn a_restored_queue_keeps_its_settings_its_protection_and_its_letters() {
     );
     target.shows("topic redrive dlq.jobs", "1 records were sent back");
     assert_eq!(target.values("jobs"), "anna anna");
-    target.refuses(&source.undo_of("created the topic jobs"), "another one has its name now");
+    let undo = source.undo_of("created the topic jobs");
+    target
+        .refuses(undo.split(" --bootstrap-server").next().unwrap(), "another one has its name now");
     target.ok("topic copy jobs --to-topic copy");
     for topic in ["jobs", "copy"] {
         target.refuses(&format!("topic delete {topic}"), "protected");
