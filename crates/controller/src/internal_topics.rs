@@ -1,5 +1,5 @@
 //! Gives topics the replicas that they lack because they were created in a smaller cluster: internal ones, and the first
-//! of those whose number of replicas nobody has chosen.
+//! of those that have the default number of replicas.
 //!
 //! A controller need not have the settings of the brokers, so a broker names the wanted number in its heartbeats. The
 //! topic grows by one replica at a time, with ordinary reassignments. If an operator has chosen its number of replicas

@@ -300,7 +300,7 @@ impl Redrive {
         Ok(())
     }
 
-    /// Why a copy that cannot be compared with its record may come from somebody who may not write to its `topic`.
+    /// Why a copy that cannot be compared with its record may be from a principal without Write on its `topic`.
     async fn forger(&mut self, origin: &Origin, topic: &str) -> Result<Option<String>> {
         if self.originals.trusted.contains(&origin.topic) {
             return Ok(None);
@@ -318,7 +318,7 @@ impl Redrive {
         }))
     }
 
-    /// Whoever may write to the dead letter topic can make up a letter, so its headers alone choose no topic.
+    /// A producer of the dead letter topic can make up a letter, so its headers alone choose no topic.
     async fn may_write(&mut self, origin: &Origin, topic: &str) -> Result<bool> {
         if self.originals.trusted.contains(&origin.topic) {
             return Ok(true);

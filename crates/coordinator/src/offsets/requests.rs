@@ -75,24 +75,13 @@ impl GroupRequest for OffsetCommitRequest {
             _ => OffsetRequest::WithoutEpochs,
         };
         let checked = shard.check_commit(&self.group_id, sender, CommitKind::Plain, not_found);
-        let mut stale = BTreeSet::new();
-        if shard.seeks.has(&self.group_id) {
-            let committers = shard.committers(&self.group_id, asked.cx.image, checked);
-            let all = self.topics.iter().flat_map(|topic| {
-                topic
-                    .partitions
-                    .iter()
-                    .map(|one| (&*topic.name, one.partition_index, one.committed_offset))
-            });
-            let valid = all
-                .filter(|(topic, index, _)| committers.check(sender, kind, topic, *index).is_ok())
-                .collect();
-            stale = shard.stale_commits(
-                &self.group_id,
-                (asked.caller, sender, CommitKind::Plain),
-                valid,
-            );
-        }
+        let offsets = self.topics.iter().flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|one| (&*topic.name, one.partition_index, one.committed_offset))
+        });
+        let stale = shard.undoing_seek(&self.group_id, &asked, (sender, kind, checked), offsets);
         let committers = shard.committers(&self.group_id, asked.cx.image, checked);
         let check = |topic: &str, index| match stale.contains(&(topic, index)) {
             true => Err(ErrorCode::UnknownMemberId),
@@ -145,21 +134,14 @@ impl GroupRequest for TxnOffsetCommitRequest {
         } else {
             shard.check_commit(id, sender, CommitKind::Transactional, ErrorCode::GroupIdNotFound)
         };
-        let (kind, mut stale) = (OffsetRequest::Transactional, BTreeSet::new());
-        if shard.seeks.has(id) {
-            let committers = shard.committers(id, asked.cx.image, checked);
-            let all = self.topics.iter().flat_map(|topic| {
-                topic
-                    .partitions
-                    .iter()
-                    .map(|one| (&*topic.name, one.partition_index, one.committed_offset))
-            });
-            let valid = all
-                .filter(|(topic, index, _)| committers.check(sender, kind, topic, *index).is_ok())
-                .collect();
-            stale =
-                shard.stale_commits(id, (asked.caller, sender, CommitKind::Transactional), valid);
-        }
+        let kind = OffsetRequest::Transactional;
+        let offsets = self.topics.iter().flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|one| (&*topic.name, one.partition_index, one.committed_offset))
+        });
+        let stale = shard.undoing_seek(id, &asked, (sender, kind, checked), offsets);
         let committers = shard.committers(id, asked.cx.image, checked);
         let is_old = asked.caller.api_version < TRANSACTIONAL_ERRORS_SINCE;
         let as_known = |error| match error {
@@ -331,6 +313,28 @@ impl GroupShard {
             }
         }
         growth
+    }
+
+    /// The partitions in which a commit would undo a seek. A commit that is refused anyway does not count.
+    fn undoing_seek<'a, R>(
+        &mut self,
+        id: &str,
+        asked: &Asked<'_, R>,
+        (sender, request, checked): (Membership<'_>, OffsetRequest, Result<(), ErrorCode>),
+        offsets: impl Iterator<Item = (&'a str, i32, i64)>,
+    ) -> BTreeSet<(&'a str, i32)> {
+        if !self.seeks.has(id) {
+            return BTreeSet::new();
+        }
+        let committers = self.committers(id, asked.cx.image, checked);
+        let valid = offsets
+            .filter(|(topic, index, _)| committers.check(sender, request, topic, *index).is_ok())
+            .collect();
+        let kind = match request {
+            OffsetRequest::Transactional => CommitKind::Transactional,
+            _ => CommitKind::Plain,
+        };
+        self.stale_commits(id, (asked.caller, sender, kind), valid)
     }
 
     /// `others` is the result for groups whose members assign the partitions themselves.

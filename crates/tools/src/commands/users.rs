@@ -64,7 +64,7 @@ pub(super) fn role() -> [Arg; 2] {
     ]
 }
 
-/// Who is asked before a user is removed.
+/// Whether the command asks on the terminal before it removes a user.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Asking {
     Person,
