@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll, ready};
 
-use bytes::{Buf as _, BytesMut};
+use bytes::{Buf as _, BufMut, BytesMut};
 
 /// A bidirectional byte stream.
 pub trait Carrier: Send + Debug {
@@ -59,12 +59,12 @@ impl Carried {
         Poll::Ready(Ok(()))
     }
 
-    pub(crate) fn try_read(&mut self, room: &mut [u8]) -> io::Result<usize> {
+    pub(crate) fn try_read(&mut self, room: &mut dyn BufMut) -> io::Result<usize> {
         if self.unread.is_empty() && !self.has_ended {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let len = room.len().min(self.unread.len());
-        room[..len].copy_from_slice(&self.unread[..len]);
+        let len = room.remaining_mut().min(self.unread.len());
+        room.put_slice(&self.unread[..len]);
         self.unread.advance(len);
         Ok(len)
     }

@@ -1,7 +1,7 @@
 //! A connection: attached to an event loop, detached from it, or split into its two directions.
 //! With or without TLS.
 
-use std::io::{self, IoSlice};
+use std::io::{self, IoSlice, Read as _};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use rustls::pki_types::{CertificateDer, ServerName};
 #[cfg(feature = "tls")]
 use rustls::{ClientConfig, ServerConfig};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
@@ -69,7 +69,7 @@ impl Layer {
         }
     }
 
-    fn try_read(&mut self, room: &mut [u8]) -> io::Result<usize> {
+    fn try_read(&mut self, room: &mut dyn BufMut) -> io::Result<usize> {
         match self {
             Self::Carried(carried) => carried.try_read(room),
             #[cfg(feature = "tls")]
@@ -216,7 +216,7 @@ impl Stream {
         }
     }
 
-    /// Waits until there are bytes to read, or the end of the stream.
+    /// Waits until there may be bytes to read, or the end of the stream.
     pub fn poll_read_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &self.0 {
             Kind::Tcp(stream) => stream.poll_read_ready(context),
@@ -228,10 +228,10 @@ impl Stream {
     ///
     /// # Errors
     /// `WouldBlock` if there are none, or the error that closed the connection.
-    pub fn try_read(&self, room: &mut [u8]) -> io::Result<usize> {
+    pub fn try_read(&self, mut room: &mut [u8]) -> io::Result<usize> {
         match &self.0 {
-            Kind::Tcp(stream) => stream.try_read(room),
-            Kind::Layered(layer) => layer.lock().try_read(room),
+            Kind::Tcp(stream) => receive(stream, room),
+            Kind::Layered(layer) => layer.lock().try_read(&mut room),
         }
     }
 
@@ -242,12 +242,7 @@ impl Stream {
     pub fn try_read_buf<B: BufMut>(&self, buffer: &mut B) -> io::Result<usize> {
         match &self.0 {
             Kind::Tcp(stream) => stream.try_read_buf(buffer),
-            Kind::Layered(_) => {
-                let mut room = vec![0; buffer.remaining_mut().min(64 * 1024)];
-                let read = self.try_read(&mut room)?;
-                buffer.put_slice(&room[..read]);
-                Ok(read)
-            }
+            Kind::Layered(layer) => layer.lock().try_read(buffer),
         }
     }
 
@@ -308,6 +303,21 @@ impl Stream {
     }
 }
 
+/// Receives once. If the data does not fill `room`, the socket counts as empty, which saves a system call that would
+/// find nothing. New data makes the socket readable again.
+fn receive(socket: &TcpStream, room: &mut [u8]) -> io::Result<usize> {
+    let mut received = 0;
+    let outcome = socket.try_io(Interest::READABLE, || {
+        received = (&*socket2::SockRef::from(socket)).read(room)?;
+        if 0 < received && received < room.len() {
+            // Clears the readiness, like a call that finds no data.
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        Ok(())
+    });
+    if received > 0 { Ok(received) } else { outcome.map(|()| 0) }
+}
+
 /// A connection that is detached from its event loop.
 #[derive(Debug)]
 pub struct Idle(IdleKind);
@@ -341,9 +351,6 @@ enum ReadKind {
     Layered(Arc<Mutex<Layer>>),
 }
 
-/// The most text in one record: <https://www.rfc-editor.org/rfc/rfc8446#section-5.1>.
-const TLS_RECORD_BYTES: usize = 16 << 10;
-
 impl AsyncRead for ReadHalf {
     fn poll_read(
         mut self: Pin<&mut Self>,
@@ -354,12 +361,13 @@ impl AsyncRead for ReadHalf {
             ReadKind::Tcp(reader) => Pin::new(reader).poll_read(context, buffer),
             ReadKind::Layered(layer) => {
                 let mut layer = layer.lock();
-                ready!(layer.poll_read_ready(context, Sends::No))?;
-                // Each call zeroes its room, which must not be the whole rest of a large response.
-                let len = buffer.remaining().min(TLS_RECORD_BYTES);
-                let read = layer.try_read(buffer.initialize_unfilled_to(len))?;
-                buffer.advance(read);
-                Poll::Ready(Ok(()))
+                loop {
+                    ready!(layer.poll_read_ready(context, Sends::No))?;
+                    match layer.try_read(buffer) {
+                        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                        read => return Poll::Ready(read.map(drop)),
+                    }
+                }
             }
         }
     }
@@ -451,7 +459,7 @@ mod tests {
             Pin::new(&mut reader).poll_read(&mut Context::from_waker(Waker::noop()), &mut buffer);
         assert!(matches!(read, Poll::Ready(Ok(()))));
         assert_eq!(buffer.filled(), b"abc");
-        assert!(buffer.initialized().len() <= TLS_RECORD_BYTES);
+        assert_eq!(buffer.initialized(), b"abc");
     }
 
     /// Returns the given pieces and accepts two bytes at a time.

@@ -1,9 +1,11 @@
 //! TLS over another connection.
 
-use std::io::{self, IoSlice, Read as _, Write as _};
+use std::cell::Cell;
+use std::io::{self, BufRead as _, IoSlice, Write as _};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use bytes::{BufMut, Bytes};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection};
 
@@ -16,11 +18,21 @@ use crate::stream::Sends;
 pub(crate) struct Tls {
     stream: Stream,
     session: Connection,
+    /// Received bytes for which the last reader had no room.
+    unread: Bytes,
     has_ended: bool,
 }
 
 /// The most encrypted bytes that wait for the socket.
 const SENDING_MAX: usize = 256 * 1024;
+
+/// The most bytes of one read from the socket. rustls by itself would read 4 KiB at a time.
+const RECEIVED_LEN: usize = 64 * 1024;
+
+thread_local! {
+    /// The connections of a thread share the buffer for these reads.
+    static RECEIVED: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 impl Tls {
     pub(crate) fn server(stream: Stream, config: Arc<ServerConfig>) -> io::Result<Self> {
@@ -39,7 +51,7 @@ impl Tls {
 
     fn new(stream: Stream, mut session: Connection) -> Self {
         session.set_buffer_limit(Some(SENDING_MAX));
-        Self { stream, session, has_ended: false }
+        Self { stream, session, unread: Bytes::new(), has_ended: false }
     }
 
     pub(crate) fn stream(&self) -> &Stream {
@@ -58,7 +70,7 @@ impl Tls {
             ready!(self.poll_send(context))?;
             if self.session.is_handshaking() {
                 ready!(self.stream.poll_read_ready(context))?;
-                match self.receive() {
+                match self.receive_handshake() {
                     Ok(0) => return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into())),
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                     received => drop(received?),
@@ -68,37 +80,76 @@ impl Tls {
         self.poll_send(context)
     }
 
-    /// Ready when [`Tls::try_read`] will not return `WouldBlock`. Also sends what waits for the
-    /// socket, if `sends` is set: otherwise another task does.
+    /// Ready when [`Tls::try_read`] may find something. Also sends what waits for the socket, if `sends` is set:
+    /// otherwise another task does.
     pub(crate) fn poll_read_ready(
         &mut self,
         context: &mut Context<'_>,
         sends: Sends,
     ) -> Poll<io::Result<()>> {
-        loop {
-            if self.has_ended || self.has_plaintext()? {
-                return Poll::Ready(Ok(()));
-            }
-            match sends {
-                Sends::Yes => drop(self.poll_send(context)?),
-                Sends::No => self.send()?,
-            }
-            ready!(self.stream.poll_read_ready(context))?;
-            match self.receive() {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                received => self.has_ended = received? == 0,
-            }
+        match sends {
+            Sends::Yes => drop(self.poll_send(context)?),
+            Sends::No => self.send()?,
+        }
+        if self.has_ended || !self.unread.is_empty() || self.has_plaintext()? {
+            return Poll::Ready(Ok(()));
+        }
+        self.stream.poll_read_ready(context)
+    }
+
+    /// Decrypts into `room` until it is full or the socket is empty.
+    pub(crate) fn try_read(&mut self, room: &mut dyn BufMut) -> io::Result<usize> {
+        let (mut received, before) = (RECEIVED.take(), room.remaining_mut());
+        received.resize(RECEIVED_LEN, 0);
+        let filled = self.fill(room, &mut received);
+        RECEIVED.set(received);
+        match before - room.remaining_mut() {
+            0 => filled.map(|()| 0),
+            // The next call finds the error again.
+            read => Ok(read),
         }
     }
 
-    pub(crate) fn try_read(&mut self, room: &mut [u8]) -> io::Result<usize> {
-        match self.session.reader().read(room) {
-            // The peer closed the connection without a notice, as many Kafka clients do. A request
-            // has a length, so a truncated one is detected anyway.
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(0),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock && self.has_ended => Ok(0),
-            read => read,
+    fn fill(&mut self, room: &mut dyn BufMut, received: &mut [u8]) -> io::Result<()> {
+        let unread = std::mem::take(&mut self.unread);
+        let rest = self.decrypt(&unread, room)?;
+        self.unread = if rest.is_empty() { Bytes::new() } else { unread.slice_ref(rest) };
+        while room.has_remaining_mut() && !self.has_ended {
+            let len = self.stream.try_read(received)?;
+            // Many Kafka clients close without a notice. A request has a length, so a truncated one is detected anyway.
+            self.has_ended = len == 0;
+            self.unread = Bytes::copy_from_slice(self.decrypt(&received[..len], room)?);
         }
+        Ok(())
+    }
+
+    /// Passes `encrypted` through the session into `room`. Returns what is left when `room` is full.
+    fn decrypt<'a>(
+        &mut self,
+        mut encrypted: &'a [u8],
+        room: &mut dyn BufMut,
+    ) -> io::Result<&'a [u8]> {
+        while room.has_remaining_mut() {
+            let mut reader = self.session.reader();
+            match reader.fill_buf() {
+                Ok([]) => {
+                    self.has_ended = true;
+                    return Ok(&[]);
+                }
+                Ok(text) => {
+                    let len = text.len().min(room.remaining_mut());
+                    room.put_slice(&text[..len]);
+                    reader.consume(len);
+                }
+                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+                Err(_) if encrypted.is_empty() => break,
+                Err(_) => {
+                    self.session.read_tls(&mut encrypted)?;
+                    self.process()?;
+                }
+            }
+        }
+        Ok(encrypted)
     }
 
     /// Encrypts some of the bytes, and sends as much as the socket takes.
@@ -131,15 +182,20 @@ impl Tls {
         Ok(())
     }
 
-    /// Receives and decrypts once. Returns 0 at the end of the stream.
-    fn receive(&mut self) -> io::Result<usize> {
+    /// Receives once during the handshake. Returns 0 at the end of the stream.
+    fn receive_handshake(&mut self) -> io::Result<usize> {
         let received = self.session.read_tls(&mut Socket(&self.stream))?;
+        self.process().map(|()| received)
+    }
+
+    /// Lets the session handle the records that are complete.
+    fn process(&mut self) -> io::Result<()> {
         if let Err(error) = self.session.process_new_packets() {
             // Tells the peer why, if the socket takes it now.
             let _the_first_error_counts = self.send();
             return Err(io::Error::new(io::ErrorKind::InvalidData, error));
         }
-        Ok(received)
+        Ok(())
     }
 
     fn has_plaintext(&mut self) -> io::Result<bool> {
@@ -233,7 +289,10 @@ mod tests {
             let mut left = LEN;
             while left > 0 {
                 std::future::poll_fn(|context| server.poll_read_ready(context)).await.unwrap();
-                let read = server.try_read(&mut room).unwrap();
+                let read = match server.try_read(&mut room) {
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
+                    read => read.unwrap(),
+                };
                 let mut rest = &room[..read];
                 left -= read;
                 while !rest.is_empty() {
@@ -242,7 +301,12 @@ mod tests {
                 }
             }
             // Nothing more is written, but the rest must leave.
-            std::future::poll_fn(|context| server.poll_read_ready(context)).await.unwrap();
+            loop {
+                std::future::poll_fn(|context| server.poll_read_ready(context)).await.unwrap();
+                if server.try_read(&mut room).is_ok() {
+                    break;
+                }
+            }
         });
         let mut received = vec![0; LEN];
         reader.read_exact(&mut received).await.unwrap();

@@ -130,7 +130,16 @@ pub fn ignored_values(setting: Lookup<'_>) -> Vec<String> {
     expect(deprecated, reason = "`ring` has no post-quantum key exchange")
 )]
 pub(super) fn default_provider() -> CryptoProvider {
-    library::default_provider()
+    let provider = library::default_provider();
+    // Without AVX-512, only `ring` uses the wide instructions for AES, which are twice as fast.
+    #[cfg(target_arch = "x86_64")]
+    if !is_x86_feature_detected!("avx512f") {
+        return CryptoProvider {
+            cipher_suites: rustls::crypto::ring::DEFAULT_CIPHER_SUITES.to_vec(),
+            ..provider
+        };
+    }
+    provider
 }
 
 fn provider(setting: Lookup<'_>) -> Result<Arc<CryptoProvider>, InvalidTls> {

@@ -12,8 +12,6 @@ use std::sync::Arc;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kalda_net::Stream;
 use kalda_net::memory::{Budget, Grant};
-use rustix::net::RecvFlags;
-use tokio::io::Interest;
 
 /// The size of the shared scratch buffer, and of one read.
 const SCRATCH_LEN: usize = 256 * 1024;
@@ -174,7 +172,7 @@ impl Frames {
             let Scratch { received, responses } = scratch;
             let before = self.carried.len();
             received[..before].copy_from_slice(&self.carried);
-            let Some(read) = unless_empty(receive(stream, &mut received[before..]))? else {
+            let Some(read) = unless_empty(stream.try_read(&mut received[before..]))? else {
                 return Ok(None);
             };
             let received = &received[..before + read];
@@ -284,22 +282,6 @@ fn unless_empty(read: io::Result<usize>) -> Result<Option<usize>, FrameError> {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
         read => Ok(Some(read?)),
     }
-}
-
-/// Receives once. If the data does not fill `room`, the socket counts as empty, which saves a
-/// system call that would find nothing. New data makes the socket readable again.
-fn receive(stream: &Stream, room: &mut [u8]) -> io::Result<usize> {
-    let Some(socket) = stream.tcp() else { return stream.try_read(room) };
-    let mut received = 0;
-    let outcome = socket.try_io(Interest::READABLE, || {
-        (_, received) = rustix::net::recv(socket, &mut *room, RecvFlags::empty())?;
-        if 0 < received && received < room.len() {
-            // Clears the readiness, like a call that finds no data.
-            return Err(io::ErrorKind::WouldBlock.into());
-        }
-        Ok(())
-    });
-    if received > 0 { Ok(received) } else { outcome.map(|()| 0) }
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Responses on their way to the socket: bytes from memory and ranges of files, in order.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
@@ -19,8 +20,13 @@ const SENDFILE_LEN_MAX: u64 = 512 * 1024;
 
 /// The maximum number of slices in one `writev`.
 const SLICES_MAX: usize = 32;
-/// The chunk size for files without a descriptor to send from.
-const COPY_LEN: usize = 64 * 1024;
+/// How much of a file is copied at a time if the kernel cannot send it, as with TLS.
+const COPY_LEN: usize = 128 * 1024;
+
+thread_local! {
+    /// The buffer for these copies.
+    static COPY: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
 
 /// From this size on, the responses of a connection count against the budget of the node.
 const LARGE_BYTES: usize = 128 << 10;
@@ -199,6 +205,10 @@ impl Outbox {
         }
         poll_fn(|context| {
             loop {
+                // TLS would take only a part of a copy, and the rest would be read again.
+                if stream.tcp().is_none() {
+                    ready!(stream.poll_write_ready(context))?;
+                }
                 match self.try_write_some(stream) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                         ready!(stream.poll_write_ready(context))?;
@@ -266,11 +276,14 @@ fn send_file(stream: &Stream, file: &dyn DiskFile, position: u64, len: u64) -> i
             let len = usize::try_from(len).unwrap_or(usize::MAX);
             Ok(rustix::fs::sendfile(socket, descriptor, Some(&mut position), len)?)
         })?,
-        _ => {
-            let mut copy = vec![0; COPY_LEN.min(usize::try_from(len).unwrap_or(COPY_LEN))];
-            let read = file.read_at(&mut copy, position)?;
-            if read == 0 { 0 } else { stream.try_write(&copy[..read])? }
-        }
+        _ => COPY.with_borrow_mut(|copy| {
+            copy.resize(COPY_LEN, 0);
+            let len = COPY_LEN.min(usize::try_from(len).unwrap_or(COPY_LEN));
+            match file.read_at(&mut copy[..len], position)? {
+                0 => Ok(0),
+                read => stream.try_write(&copy[..read]),
+            }
+        })?,
     };
     match sent {
         // The length was already sent: the client must not read the next response as records.
