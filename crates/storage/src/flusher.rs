@@ -26,7 +26,7 @@ mod queue;
 mod rounds;
 mod syncer;
 
-pub use journaling::Together;
+pub use journaling::{Together, Turns};
 
 use journaling::{Journaling, Waiting};
 use keeper::{Inbox, Keeper};
@@ -184,12 +184,9 @@ impl Flusher {
                 let mut waiting = shared.waiting();
                 if !waiting.is_stopping {
                     waiting.logs.push(log);
-                    let is_first = waiting.logs.len() == 1;
                     drop(waiting);
-                    if is_first {
-                        journaling::wake(&it.writer);
-                    }
-                    return;
+                    // Also after other marks: the event loop that has made them may be slow to end its turn.
+                    return journaling::wake(&it.writer);
                 }
             }
             Some(it) => it.journal.on_missed(shared.clock.monotonic_ms()),

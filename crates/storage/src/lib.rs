@@ -33,7 +33,7 @@ pub use config::{CleanupPolicy, LogConfig, Tiering};
 pub use directory::{Checkpoint, Inspection, LogDirectory, MetaProperties, Stray, inspect};
 pub use epochs::EpochCache;
 pub use error::{AppendError, Blame, ReadError, StorageError};
-pub use flusher::{Flushable, Flusher, Route, Together};
+pub use flusher::{Flushable, Flusher, Route, Together, Turns};
 pub use hop::Headers;
 pub use index::{AbortedTxn, OffsetEntry, TimeEntry};
 pub use journal::{Journal, JournalParts};

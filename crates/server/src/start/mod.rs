@@ -30,15 +30,18 @@ pub use observed::Observer;
 pub use rejoin::{Rejoin, RejoinMetadata};
 pub use service_manager::{State as ProcessState, last_state as last_process_state};
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
+use std::task::Poll;
 use std::thread::JoinHandle;
 
 use kalda_coordinator::GroupShard;
 use kalda_coordinator::share::ShareStateShard;
 use kalda_env::blocking::Context;
 use kalda_net::task::spawn_local;
+use kalda_storage::Turns;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
@@ -383,11 +386,23 @@ fn run_loop<F: Future<Output = ()> + 'static>(
     };
     let _context = Context::EventLoop.enter();
     LocalSet::new().block_on(&runtime, async move {
+        spawn_local(end_turns());
         // The runtime polls this future after every event, and a task only when it is woken.
         if let Err(ended) = spawn_local(main(broker)).await {
             std::panic::resume_unwind(ended.into_panic());
         }
     });
+}
+
+/// Wakes the journals when the event loop has served all that was ready.
+async fn end_turns() {
+    let turns = poll_fn(|context| Poll::Ready(Turns::begin(context.waker().clone()))).await;
+    loop {
+        poll_fn(|_| if turns.has_marks() { Poll::Ready(()) } else { Poll::Pending }).await;
+        // The requests that have arrived during this turn join the group too.
+        tokio::task::yield_now().await;
+        turns.end();
+    }
 }
 
 async fn run_first(broker: Arc<Broker>, first: First, shards: Vec<ShardHandle>, ready: Ready) {

@@ -83,6 +83,8 @@ thread_local! {
     /// The number of [`Together`] values on this thread, and the journals' threads that they hold back.
     static DEPTH: Cell<u32> = const { Cell::new(0) };
     static HELD: RefCell<Vec<Waker>> = const { RefCell::new(Vec::new()) };
+    /// The task with the [`Turns`] of this thread.
+    static TURNS: RefCell<Option<Waker>> = const { RefCell::new(None) };
 }
 
 /// While it exists, the marks of this thread wake no journal. So the partitions of one request share a group,
@@ -103,15 +105,61 @@ impl Drop for Together {
     fn drop(&mut self) {
         DEPTH.set(DEPTH.get() - 1);
         if DEPTH.get() == 0 {
-            HELD.with_borrow_mut(|held| held.drain(..).for_each(Waker::wake));
+            pass_on();
         }
     }
 }
 
-/// Wakes a journal's thread, now or at the end of a [`Together`].
-pub(super) fn wake(thread: &Waker) {
-    match DEPTH.get() {
-        0 => thread.wake_by_ref(),
-        _ => HELD.with_borrow_mut(|held| held.push(thread.clone())),
+/// While it exists, the marks of an event loop wake no journal until a task of that loop calls [`Turns::end`]. So all
+/// requests that were ready share a group and a wake-up.
+#[derive(Debug)]
+pub struct Turns(PhantomData<*const ()>);
+
+impl Turns {
+    /// `task` is woken at the first mark of each turn.
+    #[must_use]
+    pub fn begin(task: Waker) -> Self {
+        TURNS.set(Some(task));
+        Self(PhantomData)
     }
+
+    /// Whether a journal waits for the end of this turn.
+    #[must_use]
+    pub fn has_marks(&self) -> bool {
+        HELD.with_borrow(|held| !held.is_empty())
+    }
+
+    /// Wakes the journals.
+    pub fn end(&self) {
+        wake_held();
+    }
+}
+
+impl Drop for Turns {
+    fn drop(&mut self) {
+        TURNS.set(None);
+        wake_held();
+    }
+}
+
+/// Wakes a journal's thread, now or at the end of a [`Together`] or a turn.
+pub(super) fn wake(thread: &Waker) {
+    HELD.with_borrow_mut(|held| {
+        if !held.iter().any(|known| known.will_wake(thread)) {
+            held.push(thread.clone());
+        }
+    });
+    if DEPTH.get() == 0 {
+        pass_on();
+    }
+}
+
+fn pass_on() {
+    if HELD.with_borrow(|held| !held.is_empty()) {
+        TURNS.with_borrow(|task| task.as_ref().map_or_else(wake_held, Waker::wake_by_ref));
+    }
+}
+
+fn wake_held() {
+    HELD.with_borrow_mut(|held| held.drain(..).for_each(Waker::wake));
 }
