@@ -4,9 +4,12 @@
 //! it, so a node never advertises an API that it does not serve.
 
 use std::future::Future;
+use std::future::poll_fn;
 use std::ops::RangeInclusive;
 use std::pin::{Pin, pin};
+use std::rc::Rc;
 use std::sync::Arc;
+use std::task::Poll;
 
 use bytes::{Bytes, BytesMut};
 use kalda_metadata::Image;
@@ -49,6 +52,15 @@ impl RequestContext {
 
 /// A request whose response uses the generated codec: all but Produce, Fetch and ShareFetch.
 pub(crate) trait Handle: Authorize {
+    /// Whether the next request of this API on the connection may begin while this one waits. Such a handler is not
+    /// polled again until the earlier responses are sent.
+    const MAY_OVERLAP: bool = false;
+
+    /// Whether this request is an exception to [`Handle::MAY_OVERLAP`].
+    fn is_in_line(&self, _version: i16) -> bool {
+        false
+    }
+
     /// Writes the request in the form that the handler expects: without repeated entries, and where versions differ in
     /// meaning.
     fn normalize(&mut self, _version: i16, _image: &Image) {}
@@ -88,6 +100,7 @@ pub(crate) struct Api {
     versions: RangeInclusive<i16>,
     scope: Scope,
     handler: Handler,
+    may_overlap: bool,
     refuse: fn(i16, &DecodeError, BytesMut) -> Option<BytesMut>,
 }
 
@@ -97,7 +110,14 @@ impl Api {
         R::Response: 'static,
     {
         let (versions, handler) = (stable(R::KEY), Handler::Cold(run::<R>));
-        Self { key: R::KEY, versions, scope: Scope::Clients, handler, refuse: refuse::<R> }
+        Self {
+            key: R::KEY,
+            versions,
+            scope: Scope::Clients,
+            handler,
+            may_overlap: R::MAY_OVERLAP,
+            refuse: refuse::<R>,
+        }
     }
 
     const fn hot<R: Request>(handler: Handler) -> Self {
@@ -106,6 +126,7 @@ impl Api {
             versions: stable(R::KEY),
             scope: Scope::Clients,
             handler,
+            may_overlap: matches!(R::KEY, ApiKey::Produce),
             refuse: refuse::<R>,
         }
     }
@@ -349,6 +370,11 @@ pub(crate) fn api_of(frame: &Frame) -> i16 {
     RequestPrefix::peek(&frame.body).map_or(-1, |it| it.api_key)
 }
 
+/// Whether a request of this API may begin while earlier ones of the same API wait.
+pub(crate) fn may_overlap(key: i16) -> bool {
+    find(key, ListenerKind::Clients).is_some_and(|api| api.may_overlap)
+}
+
 /// Serves a request. On return, only waiting for durable records may be left.
 pub(crate) async fn serve(
     broker: &Arc<Broker>,
@@ -365,23 +391,56 @@ pub(crate) async fn serve(
     }
     let request = gate::admit(broker, Origin::Connection(peer), &frame.body)?;
     let cx = context(broker, peer, &request);
-    let (out, body) = (begin_response(&request), frame.body.slice(request.body_at..));
+    if request.api.key == ApiKey::Produce {
+        let out = begin_response(&request);
+        return handlers::produce::serve(cx, request, frame, out).await;
+    }
+    if request.api.may_overlap {
+        return serve_overlapping(request, cx, frame).await;
+    }
+    serve_admitted(&request, cx, &frame).await.map(Served::Now)
+}
+
+/// Runs the handler until it waits, and leaves the rest to the connection if the request allows that.
+async fn serve_overlapping(
+    request: Admitted,
+    cx: RequestContext,
+    frame: Frame,
+) -> Result<Served, Refusal> {
+    let request = Rc::new(request);
+    let admitted = Rc::clone(&request);
+    let mut rest: LaterResponse =
+        Box::pin(async move { serve_admitted(&admitted, cx, &frame).await.map(Some) });
+    let response = match poll_fn(|context| Poll::Ready(rest.as_mut().poll(context))).await {
+        Poll::Pending if request.overlaps.get() => return Ok(Served::Later(rest)),
+        Poll::Pending => rest.await?,
+        Poll::Ready(response) => response?,
+    };
+    Ok(response.map_or(Served::Silent, Served::Now))
+}
+
+/// Serves any request but Produce.
+async fn serve_admitted(
+    request: &Admitted,
+    cx: RequestContext,
+    frame: &Frame,
+) -> Result<EncodedResponse, Refusal> {
+    let (out, body) = (begin_response(request), frame.body.slice(request.body_at..));
+    let remote = cx.peer.remote;
     let response = match &request.api.handler {
-        Handler::Produce => return handlers::produce::serve(cx, request, frame, out).await,
-        Handler::Fetch => handlers::fetch::serve(&request, cx, body, out).await,
-        Handler::ShareFetch => {
-            Box::pin(handlers::share_fetch::serve(&request, cx, body, out)).await
-        }
-        Handler::Cold(run) => run(&request, cx, body, out).await.map(EncodedResponse::from_encoded),
+        Handler::Produce => unreachable!("a Produce request keeps its frame"),
+        Handler::Fetch => handlers::fetch::serve(request, cx, body, out).await,
+        Handler::ShareFetch => Box::pin(handlers::share_fetch::serve(request, cx, body, out)).await,
+        Handler::Cold(run) => run(request, cx, body, out).await.map(EncodedResponse::from_encoded),
     };
     if let Err(Refusal::Undecodable(why @ DecodeError::TooManyEntries { .. })) = &response
-        && let Some(refused) = (request.api.refuse)(request.version, why, begin_response(&request))
+        && let Some(refused) = (request.api.refuse)(request.version, why, begin_response(request))
     {
-        tracing::warn!("A request from {} is refused: {why}", peer.remote);
+        tracing::warn!("A request from {remote} is refused: {why}");
         request.on_error(ErrorCode::PolicyViolation.code());
-        return Ok(Served::Now(EncodedResponse::from_encoded(refused)));
+        return Ok(EncodedResponse::from_encoded(refused));
     }
-    response.map(Served::Now)
+    response
 }
 
 /// The room for the size of a response, and its header.
@@ -512,6 +571,7 @@ async fn respond<R: Handle>(
     body: Bytes,
 ) -> Result<R::Response, Refusal> {
     let mut request: R = decode(&cx.broker, body, cx.version)?;
+    admitted.overlaps.set(R::MAY_OVERLAP && !request.is_in_line(cx.version));
     request.normalize(cx.version, &cx.broker.node.image());
     let handling = pin!(handle(request, cx));
     let (mut response, thread_us) = gate::measured(&*cx.broker.node.clock, handling).await;

@@ -53,6 +53,8 @@ pub(crate) struct Admitted {
     error: Cell<i16>,
     /// The span of the client, if its records name one.
     pub(crate) parent: Cell<Option<TraceParent>>,
+    /// Whether the next request of the connection may begin while this one waits.
+    pub(crate) overlaps: Cell<bool>,
     is_postponed: bool,
     /// Whether the response was complete when the time was last measured.
     is_complete: Cell<bool>,
@@ -131,6 +133,7 @@ pub(crate) fn admit(
         spent: Cell::default(),
         error: Cell::new(ErrorCode::None.code()),
         parent: Cell::new(None),
+        overlaps: Cell::new(false),
         is_postponed: false,
         is_complete: Cell::new(false),
         metrics,

@@ -40,7 +40,7 @@ use write::Writing;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Member(pub u32);
 
-/// A write of the state. The numbers repeat, but only two are in use at a time.
+/// A write of the state. The numbers repeat, but only a few are in use at a time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct WriteId(pub u16);
 
@@ -87,7 +87,8 @@ pub struct SharePartition {
     written_start: Option<Offset>,
     /// Whether the group is new and got no record yet.
     is_unread: bool,
-    writing: Option<Writing>,
+    /// The writes without a response, the oldest first.
+    writing: Vec<Writing>,
     next_write: WriteId,
     next_fetch: FetchId,
     /// The stored marks, with the changes that no delivery has caused.
@@ -120,7 +121,7 @@ impl SharePartition {
             unwritten: Vec::new(),
             written_start: stored_start,
             is_unread: stored_start.is_none(),
-            writing: None,
+            writing: Vec::new(),
             // Every test sees that the numbers repeat.
             next_write: WriteId(u16::MAX),
             next_fetch: FetchId(u32::MAX),

@@ -113,6 +113,41 @@ fn records_are_locked_until_they_are_acknowledged() {
     assert_eq!(store(&mut partition), "nothing");
 }
 
+#[test]
+fn only_writes_that_accept_are_under_way_together() {
+    let (mut partition, log) = (fresh(), [batch(0, 9)]);
+    fetch(&mut partition, ANNA, &log, 10, 0);
+    let mut write_after = |offset, kind| {
+        acknowledge(&mut partition, ANNA, (offset, offset), &[kind], 0).unwrap();
+        partition.take_write(&RULES, clock(0))
+    };
+    let (first, second) = (write_after(0, ACCEPT).unwrap(), write_after(1, ACCEPT).unwrap());
+    assert_eq!((first.start, second.start), (Offset(1), Offset(2)));
+    assert_eq!((write_after(2, RELEASE), write_after(3, ACCEPT)), (None, None));
+    partition.on_written(second.id, true, &RULES, MonotonicMs(0));
+    assert_eq!(partition.start(), Offset(0), "the first record is not stored yet");
+    assert_eq!(store(&mut partition), "nothing");
+    partition.on_written(first.id, true, &RULES, MonotonicMs(0));
+    let third = partition.take_write(&RULES, clock(0)).unwrap();
+    assert_eq!((third.start, third.batches.len()), (Offset(2), 2));
+    acknowledge(&mut partition, ANNA, (4, 4), &[ACCEPT], 0).unwrap();
+    assert_eq!(store(&mut partition), "nothing");
+}
+
+#[test]
+fn a_write_that_was_overtaken_is_followed_by_the_right_count() {
+    let (mut partition, log) = (fresh(), [batch(0, 9)]);
+    fetch(&mut partition, ANNA, &log, 10, 0);
+    let writes = [5, 6].map(|offset| {
+        acknowledge(&mut partition, ANNA, (offset, offset), &[ACCEPT], 0).unwrap();
+        partition.take_write(&RULES, clock(0)).unwrap()
+    });
+    for write in writes.iter().rev() {
+        partition.on_written(write.id, true, &RULES, MonotonicMs(0));
+    }
+    assert_eq!(store(&mut partition), "start 0 done 2");
+}
+
 /// Tools show no offset for such a group.
 #[test]
 fn the_number_of_finished_records_is_unknown_until_a_member_gets_one() {

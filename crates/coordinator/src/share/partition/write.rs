@@ -1,13 +1,18 @@
-//! Stores the state at the share coordinator: one write at a time, which contains everything that
-//! changed since the previous one.
+//! Stores the state at the share coordinator. A write contains everything that changed since the previous one.
+//!
+//! Writes that only accept records may be under way together, because their order does not change the stored states.
+//! Any other write is under way alone.
 
-use kalda_extensions::state::queue::Marks;
+use kalda_extensions::state::queue::{Fate, Marks};
 use kalda_model::{MonotonicMs, Offset};
 
 use super::marks::{Clock, due_after_release};
 use super::runs::{Run, Settled, State};
 use super::{SharePartition, ShareSettings, WriteId, after_attempt};
 use crate::share::{DeliveryState, StateBatch};
+
+/// The most writes under way.
+const WRITING_MAX: usize = 4;
 
 /// A write of the state.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -24,7 +29,7 @@ pub struct StateWrite {
     pub marks: Option<Marks>,
 }
 
-/// The write without a response of the share coordinator.
+/// A write without a response of the share coordinator.
 #[derive(Clone, Debug)]
 pub(super) struct Writing {
     id: WriteId,
@@ -34,18 +39,29 @@ pub(super) struct Writing {
     marks: Marks,
     /// The pauses of released records count from here.
     begun_ms: MonotonicMs,
+    only_accepts: bool,
+    /// Whether a later write has ended first.
+    is_overtaken: bool,
 }
 
 impl SharePartition {
-    /// The next write, if one is necessary and none is under way.
+    /// Whether a write is under way.
+    #[must_use]
+    pub fn is_writing(&self) -> bool {
+        !self.writing.is_empty()
+    }
+
+    /// The next write, if one is necessary and need not wait for others.
     pub fn take_write(&mut self, settings: &ShareSettings, clock: Clock) -> Option<StateWrite> {
-        if self.writing.is_some() {
+        let only_accepts = self.only_accepts();
+        let may_overlap = only_accepts && self.writing.iter().all(|writing| writing.only_accepts);
+        if self.is_writing() && (!may_overlap || self.writing.len() >= WRITING_MAX) {
             return None;
         }
         let id = self.next_write;
         let is_done = |run: &Run| match run.state {
             State::Done | State::Failing => true,
-            State::Settling { to, write, .. } => write == id && to.is_done(),
+            State::Settling { to, .. } => to.is_done(),
             State::Available
             | State::Delayed { .. }
             | State::Blocked
@@ -78,8 +94,28 @@ impl SharePartition {
         self.note_clock(clock);
         let of_runs = self.marks_of_runs(&ranges, settings, clock);
         let marks = self.marks_to_write(&ranges, &of_runs);
-        self.writing = Some(Writing { id, start, ranges, marks: of_runs, begun_ms: clock.now_ms });
+        self.writing.push(Writing {
+            id,
+            start,
+            ranges,
+            marks: of_runs,
+            begun_ms: clock.now_ms,
+            only_accepts,
+            is_overtaken: false,
+        });
         Some(StateWrite { id, start, done, batches, marks })
+    }
+
+    /// Whether the next write would accept records, and change nothing else.
+    fn only_accepts(&self) -> bool {
+        let is_accepted = |(_, run): (Offset, Run)| {
+            matches!(run.state, State::Settling { to: Settled::Accepted, .. })
+        };
+        let accepts = |&(first, last): &(Offset, Offset)| {
+            self.runs.within(first, last).all(is_accepted)
+                && self.marks.within(Fate::Waiting, first.0, last.0).next().is_none()
+        };
+        !self.resends_marks && !self.unwritten.is_empty() && self.unwritten.iter().all(accepts)
     }
 
     /// Called when the share coordinator has stored a write, or did not do so after all attempts.
@@ -91,7 +127,9 @@ impl SharePartition {
         settings: &ShareSettings,
         now_ms: MonotonicMs,
     ) {
-        let Some(writing) = self.writing.take_if(|writing| writing.id == id) else { return };
+        let Some(at) = self.writing.iter().position(|writing| writing.id == id) else { return };
+        let writing = self.writing.remove(at);
+        self.writing[..at].iter_mut().for_each(|earlier| earlier.is_overtaken = true);
         let mut deadline_ms = self.next_deadline_ms;
         for (first, last) in &writing.ranges {
             self.runs.update((*first).max(self.start), *last, |_, run| {
@@ -120,7 +158,8 @@ impl SharePartition {
         self.next_deadline_ms = deadline_ms;
         self.has_archiving |= settings.has_dead_letters;
         if is_stored {
-            self.written_start = Some(writing.start);
+            // It may have stored an old number of finished records last. Another write corrects that.
+            self.written_start = (!writing.is_overtaken).then_some(writing.start);
             self.on_marks_stored(&writing.marks);
             writing.ranges.iter().for_each(|(first, last)| self.free_keys(*first, *last));
         } else {

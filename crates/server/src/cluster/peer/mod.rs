@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_model::BrokerId;
-use kalda_protocol::{ErrorCode, Request};
+use kalda_protocol::{ApiKey, ErrorCode, Request};
 use tokio::sync::Mutex;
 
 use crate::cluster::Cluster;
@@ -51,13 +51,43 @@ impl PeerError {
     }
 }
 
-/// One shared connection to each broker. The broker responds in order, so requests that wait long
-/// must not use it.
+/// A connection to another broker. A broker responds in order, so each kind of request that waits for replicas has its
+/// own. A verification waits for markers, and they must never be in line behind it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Lane {
+    /// Requests that the broker answers from what it has.
+    Queries,
+    Verifications,
+    Markers,
+    ShareStates,
+    DeadLetters,
+}
+
+impl Lane {
+    fn of(api: ApiKey) -> Self {
+        match api {
+            ApiKey::AddPartitionsToTxn => Self::Verifications,
+            ApiKey::WriteTxnMarkers => Self::Markers,
+            ApiKey::InitializeShareGroupState
+            | ApiKey::ReadShareGroupState
+            | ApiKey::WriteShareGroupState
+            | ApiKey::DeleteShareGroupState
+            | ApiKey::ReadShareGroupStateSummary => Self::ShareStates,
+            ApiKey::Produce => Self::DeadLetters,
+            _ => Self::Queries,
+        }
+    }
+}
+
+/// Holds the connection of a lane, once it is open.
+type LinkSlot = Arc<Mutex<Option<Link>>>;
+
+/// The shared connections to the other brokers.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     /// Each connection has its own lock, so that an unresponsive broker does not delay requests to
     /// the other brokers.
-    links: parking_lot::Mutex<BTreeMap<BrokerId, Arc<Mutex<Option<Link>>>>>,
+    links: parking_lot::Mutex<BTreeMap<(BrokerId, Lane), LinkSlot>>,
     /// The hosts of nodes to which this node has had a connection.
     reached: parking_lot::Mutex<BTreeSet<String>>,
     lookups: lookups::Lookups,
@@ -83,17 +113,17 @@ impl Peers {
         to: BrokerId,
         request: &R,
     ) -> Result<R::Response, PeerError> {
-        let link = self.link(cluster, to).await?;
+        let link = self.link(cluster, to, Lane::of(R::KEY)).await?;
         link.call(request).await
     }
 
     /// The connection to `to`. Opens one if there is none, or if the broker's address has changed.
-    async fn link(&self, cluster: &Cluster, to: BrokerId) -> Result<Link, PeerError> {
+    async fn link(&self, cluster: &Cluster, to: BrokerId, lane: Lane) -> Result<Link, PeerError> {
         let image = cluster.node.image();
         let endpoint = image.brokers.get(&to).and_then(|peer| cluster.inter_broker_endpoint(peer));
         let endpoint = endpoint.ok_or(PeerError::Unknown(to))?;
         // Locked while it opens, so that concurrent callers wait for the same connection.
-        let slot = Arc::clone(self.links.lock().entry(to).or_default());
+        let slot = Arc::clone(self.links.lock().entry((to, lane)).or_default());
         let mut known = slot.lock().await;
         if let Some(link) = &*known
             && link.is_open()

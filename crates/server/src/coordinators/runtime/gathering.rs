@@ -1,15 +1,17 @@
-//! Batches requests to other brokers. While one request to a broker is in flight, the next items
-//! for it wait and become one request. An item never waits for others (`InterBrokerSendThread`).
+//! Batches requests to other brokers (`InterBrokerSendThread`). The items of one turn of an event loop become one request,
+//! and several requests are in flight. An item waits for others only while all of these are.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
+use std::pin::pin;
 use std::sync::Arc;
 
 use kalda_model::BrokerId;
 use kalda_net::task::spawn_local;
 use kalda_protocol::ErrorCode;
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
+use tokio::task::JoinSet;
 
 use crate::coordinators::Coordinators;
 
@@ -20,6 +22,9 @@ const ITEMS_MAX: usize = 500;
 pub(crate) trait Gathered: Debug + Send + Sized + 'static {
     /// The part of the response for this item.
     type Response: Debug + Send + 'static;
+
+    /// The most requests in flight to one broker. With fewer they are larger, and cost less for each item.
+    const IN_FLIGHT_MAX: usize = 4;
 
     /// The queues of this type.
     fn gathering(coordinators: &Coordinators) -> &Gathering<Self>;
@@ -42,7 +47,12 @@ pub(crate) struct Gathering<G: Gathered> {
 }
 
 /// A queue exists while a task sends its items.
-type Queue<G> = VecDeque<Waiting<G>>;
+#[derive(Debug)]
+struct Queue<G: Gathered> {
+    waiting: VecDeque<Waiting<G>>,
+    /// Wakes that task.
+    has_more: Arc<Notify>,
+}
 
 #[derive(Debug)]
 struct Waiting<G: Gathered> {
@@ -75,69 +85,82 @@ impl<G: Gathered> Gathering<G> {
     ) -> PendingResponse<G::Response> {
         let (responder, response) = oneshot::channel();
         let mut queues = G::gathering(coordinators).queues.lock();
-        let is_sending = queues.contains_key(&to);
-        queues.entry(to).or_default().push_back(Waiting { item, responder });
-        drop(queues);
-        if !is_sending {
-            let coordinators = Arc::clone(coordinators);
-            spawn_local(async move { G::gathering(&coordinators).run(&coordinators, to).await });
-        }
+        let queue = queues.entry(to).or_insert_with(|| {
+            let has_more = Arc::new(Notify::new());
+            spawn_local(Self::run(Arc::clone(coordinators), to, Arc::clone(&has_more)));
+            Queue { waiting: VecDeque::new(), has_more }
+        });
+        queue.waiting.push_back(Waiting { item, responder });
+        queue.has_more.notify_one();
         PendingResponse(response)
     }
 
     /// The number of waiting items for a broker; `None` without a sending task.
     #[cfg(test)]
     pub(super) fn waiting(&self, to: BrokerId) -> Option<usize> {
-        self.queues.lock().get(&to).map(VecDeque::len)
+        self.queues.lock().get(&to).map(|queue| queue.waiting.len())
     }
 
-    /// Sends requests until the queue is empty.
-    async fn run(&self, coordinators: &Arc<Coordinators>, to: BrokerId) {
-        while let Some(waiting) = self.take(to) {
-            let (items, responders): (Vec<G>, Vec<_>) =
-                waiting.into_iter().map(|one| (one.item, one.responder)).unzip();
-            let result = tokio::select! {
-                biased;
-                result = G::ask(coordinators, to, &items) => result,
-                // The connection may hang. When the broker is fenced, another one becomes the
-                // leader.
-                () = gone(coordinators, to) => Err(ErrorCode::NetworkException),
-                () = coordinators.node.stopping() => Err(ErrorCode::NetworkException),
-            };
-            match result {
-                Ok(responses) if responses.len() == responders.len() => {
-                    for (responder, response) in responders.into_iter().zip(responses) {
-                        // The send fails if the caller no longer waits.
-                        let _gone = responder.send(Ok(response));
-                    }
+    /// Sends requests, in the order of their items, until none is in flight and the queue is empty.
+    async fn run(coordinators: Arc<Coordinators>, to: BrokerId, has_more: Arc<Notify>) {
+        let gathering = G::gathering(&coordinators);
+        let mut in_flight = JoinSet::new();
+        let mut gone = pin!(gone(&coordinators, to));
+        let mut stopping = pin!(coordinators.node.stopping());
+        loop {
+            {
+                let mut queues = gathering.queues.lock();
+                let queue = queues.get_mut(&to).expect("only this task removes the queue");
+                while in_flight.len() < G::IN_FLIGHT_MAX && !queue.waiting.is_empty() {
+                    in_flight.spawn_local(ask(Arc::clone(&coordinators), to, queue.take()));
                 }
-                Ok(_) => responders.into_iter().for_each(|responder| {
-                    let _gone = responder.send(Err(ErrorCode::UnknownServerError));
-                }),
-                Err(error) => responders.into_iter().for_each(|responder| {
-                    let _gone = responder.send(Err(error));
-                }),
+                if in_flight.is_empty() {
+                    queues.remove(&to);
+                    return;
+                }
+            }
+            tokio::select! {
+                biased;
+                _ = in_flight.join_next() => {}
+                // The connection may hang. When the broker is fenced, another one becomes the leader.
+                () = &mut gone => break,
+                () = &mut stopping => break,
+                () = has_more.notified(), if in_flight.len() < G::IN_FLIGHT_MAX => {}
             }
         }
+        // All items fail with their responders.
+        gathering.queues.lock().remove(&to);
     }
+}
 
-    /// Returns the items of the next request. Removes an empty queue and returns `None`.
-    fn take(&self, to: BrokerId) -> Option<Vec<Waiting<G>>> {
-        let mut queues = self.queues.lock();
-        let queue = queues.get_mut(&to)?;
-        if queue.is_empty() {
-            queues.remove(&to);
-            return None;
+impl<G: Gathered> Queue<G> {
+    /// Takes the items of the next request. The others keep their order.
+    fn take(&mut self) -> Vec<Waiting<G>> {
+        let (mut taken, mut left) = (Vec::<Waiting<G>>::new(), Vec::new());
+        for next in self.waiting.drain(..self.waiting.len().min(ITEMS_MAX)) {
+            if taken.iter().any(|earlier| next.item.excludes(&earlier.item)) {
+                left.push(next);
+            } else {
+                taken.push(next);
+            }
         }
-        let mut taken: Vec<Waiting<G>> = Vec::new();
-        while taken.len() < ITEMS_MAX
-            && let Some(next) = queue.front()
-            && !taken.iter().any(|earlier| next.item.excludes(&earlier.item))
-            && let Some(next) = queue.pop_front()
-        {
-            taken.push(next);
-        }
-        Some(taken)
+        left.into_iter().rev().for_each(|waiting| self.waiting.push_front(waiting));
+        taken
+    }
+}
+
+/// Sends one request, and passes on the parts of its response.
+async fn ask<G: Gathered>(coordinators: Arc<Coordinators>, to: BrokerId, waiting: Vec<Waiting<G>>) {
+    let (items, responders): (Vec<G>, Vec<_>) =
+        waiting.into_iter().map(|one| (one.item, one.responder)).unzip();
+    let mut responses = G::ask(&coordinators, to, &items).await.map(Vec::into_iter);
+    for responder in responders {
+        let response = match &mut responses {
+            Ok(responses) => responses.next().ok_or(ErrorCode::UnknownServerError),
+            Err(error) => Err(*error),
+        };
+        // The send fails if the caller no longer waits.
+        let _gone = responder.send(response);
     }
 }
 

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_coordinator::TransactionEnding;
-use kalda_coordinator::share::ShareStateShard;
+use kalda_coordinator::share::{ShareStateShard, WriteShareState};
 use kalda_metadata::{Image, Level};
 use kalda_model::{LeaderEpoch, TopicId};
 
@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 
 use crate::config::settings::{InternalTopic, Settings};
 use crate::coordinators::Coordinators;
-use crate::coordinators::runtime::{Hosted, LiveShard, Shards};
+use crate::coordinators::runtime::{Gathering, Hosted, LiveShard, Shards};
 use crate::node::Node;
 
 pub(crate) use partitions::SharePartitions;
@@ -37,7 +37,7 @@ pub(crate) type ShareCoordinator = Shards<ShareStateShard>;
 impl Hosted for ShareStateShard {
     const TOPIC: InternalTopic = InternalTopic::SHARE_GROUPS;
 
-    type Outbox = ();
+    type Outbox = Gathering<WriteShareState>;
 
     fn new(settings: &Settings, _leader_epoch: LeaderEpoch) -> Self {
         Self::new(settings.shares.coordinator.clone())

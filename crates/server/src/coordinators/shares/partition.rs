@@ -2,8 +2,7 @@
 //! log, and the requests that wait for either.
 //!
 //! It belongs to one leader epoch. One lock protects the state. It is held while records are read and
-//! locked, and never across an await. A task writes the state to the share coordinator, one write at
-//! a time, for as long as there are changes.
+//! locked, and never across an await. Tasks write its changes to the share coordinator.
 
 mod failed;
 mod writing;
@@ -67,8 +66,8 @@ struct State {
     sizes: Sizes,
     /// The places in the batch of which members get a few records at a time.
     places: Option<RecordPlaces>,
-    /// Whether a task writes the state.
-    is_writing: bool,
+    /// Whether a task is about to write the changes.
+    is_write_due: bool,
     /// Whether a task writes dead letters.
     writes_dead_letters: bool,
     /// Whether the group has no session on this broker.
@@ -163,7 +162,7 @@ impl LivePartition {
                 state_epoch: stored.state_epoch,
                 sizes: Sizes::default(),
                 places: None,
-                is_writing: false,
+                is_write_due: false,
                 writes_dead_letters: false,
                 is_retired: false,
                 acknowledging: Vec::new(),
@@ -394,7 +393,7 @@ impl LivePartition {
         let Acknowledged::After(write) = acknowledged else { return Ok(None) };
         let (stored, pending) = oneshot::channel();
         state.acknowledging.push((write, stored));
-        self.write_changes(coordinators, &mut state);
+        self.write_soon(coordinators, &mut state);
         Ok(Some(pending))
     }
 
@@ -446,8 +445,12 @@ impl LivePartition {
     }
 
     fn leave_if_retired(self: &Arc<Self>, coordinators: &Coordinators) {
-        let is_idle =
-            |state: &State| state.is_retired && !state.is_writing && !state.writes_dead_letters;
+        let is_idle = |state: &State| {
+            state.is_retired
+                && !state.is_write_due
+                && !state.partition.is_writing()
+                && !state.writes_dead_letters
+        };
         if self.lock().is_ok_and(|state| is_idle(&state)) {
             coordinators.share_groups.partitions.remove(self);
             self.close();

@@ -3,6 +3,7 @@
 //! Called by the leaders of partitions, and by the group coordinator. Requests are repeated while the
 //! coordinator is moving or loading.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use kalda_coordinator::share::{
     exact_batches,
 };
 use kalda_extensions::state::queue::{Marks, Progress};
+use kalda_model::TopicId;
 use kalda_model::{BrokerId, Offset};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::{
@@ -23,13 +25,16 @@ use kalda_protocol::messages::{
 };
 
 use crate::coordinators::Coordinators;
-use crate::coordinators::runtime::remote;
+use crate::coordinators::runtime::{Gathered, Gathering, remote};
 use crate::node::pauses::Pauses;
 
 /// The pause before the first repetition. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 /// How often a request is sent: for about six seconds.
 const ATTEMPTS_MAX: u32 = 8;
+
+/// A write with more batches and marks gets a request of its own, so that no request grows too large.
+const GATHERED_BATCHES_MAX: usize = 100;
 
 /// A request about one share partition.
 pub(crate) trait StateRequest:
@@ -93,7 +98,7 @@ async fn once<R: StateRequest>(
     shares.ask(coordinators, key, &caller, request.clone()).await.flatten()
 }
 
-/// The first result of a response. Each request has one partition.
+/// The result of a request with one partition.
 fn only<T>(mut results: Vec<T>) -> Result<T, ErrorCode> {
     results.pop().ok_or(ErrorCode::UnknownServerError)
 }
@@ -229,23 +234,69 @@ impl StateRequest for WriteShareState {
     }
 
     async fn send(&self, coordinators: &Arc<Coordinators>, to: BrokerId) -> Result<(), ErrorCode> {
-        let partition = write::PartitionData {
-            partition: self.key.partition,
-            state_epoch: self.state_epoch,
-            leader_epoch: self.leader_epoch,
-            start_offset: wire(self.start),
-            delivery_complete_count: self.done,
-            state_batches: self.batches.iter().map(|batch| (*batch).into()).collect(),
-            kalda_marks: encode_marks(self.marks.as_ref()),
+        Gathering::send(coordinators, to, self.clone()).response().await.flatten()
+    }
+}
+
+impl Gathered for WriteShareState {
+    type Response = Result<(), ErrorCode>;
+
+    /// A request is about one group, and a broker may serve many.
+    const IN_FLIGHT_MAX: usize = 128;
+
+    fn gathering(coordinators: &Coordinators) -> &Gathering<Self> {
+        &coordinators.shares.outbox
+    }
+
+    fn excludes(&self, earlier: &Self) -> bool {
+        self.key.group != earlier.key.group
+            || self.key == earlier.key
+            || is_large(self)
+            || is_large(earlier)
+    }
+
+    async fn ask(
+        coordinators: &Arc<Coordinators>,
+        to: BrokerId,
+        gathered: &[Self],
+    ) -> Result<Vec<Self::Response>, ErrorCode> {
+        let response = remote::ask(&coordinators.cluster, to, &write_request(gathered)).await?;
+        let mut codes = BTreeMap::new();
+        for topic in &response.results {
+            codes.extend(
+                topic.partitions.iter().map(|it| ((topic.topic_id, it.partition), it.error_code)),
+            );
+        }
+        let result = |Self { key, .. }: &Self| {
+            check(*codes.get(&(key.topic_id, key.partition)).ok_or(ErrorCode::UnknownServerError)?)
         };
-        let topic =
-            write::WriteStateData { topic_id: self.key.topic_id, partitions: vec![partition] };
-        let request = write::WriteShareGroupStateRequest {
-            group_id: self.key.group.clone(),
-            topics: vec![topic],
-        };
-        let response = remote::ask(&coordinators.cluster, to, &request).await?;
-        check(only(only(response.results)?.partitions)?.error_code)
+        Ok(gathered.iter().map(result).collect())
+    }
+}
+
+fn is_large(write: &WriteShareState) -> bool {
+    let marks = write.marks.iter().flat_map(Marks::all).take(GATHERED_BATCHES_MAX + 1);
+    write.batches.len() + marks.count() > GATHERED_BATCHES_MAX
+}
+
+/// The request for writes of one group.
+fn write_request(writes: &[WriteShareState]) -> write::WriteShareGroupStateRequest {
+    let mut by_topic: BTreeMap<TopicId, Vec<write::PartitionData>> = BTreeMap::new();
+    for write in writes {
+        by_topic.entry(write.key.topic_id).or_default().push(write::PartitionData {
+            partition: write.key.partition,
+            state_epoch: write.state_epoch,
+            leader_epoch: write.leader_epoch,
+            start_offset: wire(write.start),
+            delivery_complete_count: write.done,
+            state_batches: write.batches.iter().map(|batch| (*batch).into()).collect(),
+            kalda_marks: encode_marks(write.marks.as_ref()),
+        });
+    }
+    let topic = |(topic_id, partitions)| write::WriteStateData { topic_id, partitions };
+    write::WriteShareGroupStateRequest {
+        group_id: writes.first().map(|write| write.key.group.clone()).unwrap_or_default(),
+        topics: by_topic.into_iter().map(topic).collect(),
     }
 }
 

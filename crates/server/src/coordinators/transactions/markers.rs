@@ -18,7 +18,7 @@ use crate::config::settings::OFFSETS_TOPIC;
 use crate::coordinators::Coordinators;
 use crate::coordinators::runtime::{Gathered, Gathering, remote};
 
-/// How long to wait for the commit of a marker. The ends of other transactions wait behind it.
+/// How long to wait for the commit of a marker. The responses for other transactions wait behind it.
 const WAIT: Duration = Duration::from_secs(5);
 
 /// A marker, for any partition.

@@ -28,10 +28,8 @@ impl Connection {
     }
 
     fn in_place(&mut self) -> (&mut Frames, &Stream, ServingInPlace<'_>) {
-        // In place, only Produce requests are served.
-        self.served_api = ApiKey::Produce.value();
-        let Self { broker, stream, peer, frames, outbox, pending, turn, .. } = self;
-        (frames, stream, ServingInPlace { broker, peer, outbox, pending, turn })
+        let Self { broker, stream, peer, frames, outbox, pending, served_api, turn } = self;
+        (frames, stream, ServingInPlace { broker, peer, outbox, pending, served_api, turn })
     }
 }
 
@@ -42,6 +40,7 @@ struct ServingInPlace<'a> {
     peer: &'a Peer,
     outbox: &'a mut Outbox,
     pending: &'a mut VecDeque<LaterResponse>,
+    served_api: &'a mut i16,
     turn: &'a mut Turn,
 }
 
@@ -50,7 +49,9 @@ impl InPlaceService for ServingInPlace<'_> {
 
     fn serve(&mut self, frame: &[u8], responses: &mut BytesMut) -> Result<bool, Ended> {
         let is_full = self.pending.len() >= PENDING_MAX;
-        if is_full || self.peer.is_closing() || self.peer.is_muted() {
+        let follows_others =
+            !self.pending.is_empty() && *self.served_api != ApiKey::Produce.value();
+        if is_full || follows_others || self.peer.is_closing() || self.peer.is_muted() {
             return Ok(false);
         }
         if !self.turn.admits(&*self.broker.node.clock) {
@@ -69,6 +70,7 @@ impl InPlaceService for ServingInPlace<'_> {
             }
             Some(InPlace::Later(response)) => self.pending.push_back(response),
         }
+        *self.served_api = ApiKey::Produce.value();
         Ok(true)
     }
 

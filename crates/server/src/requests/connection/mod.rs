@@ -1,7 +1,7 @@
 //! The connection of one client: reads requests and writes responses, in order.
 //!
-//! The requests of a connection are served one after the other, like in Kafka. Only the waits of
-//! Produce requests overlap, so that a pipelining producer does not need a flush for each request.
+//! The requests of a connection are served one after the other, like in Kafka. Only waits for replicas
+//! overlap, those of producers and of other brokers' coordinators, so that one flush serves many requests.
 
 mod frames;
 mod in_place;
@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use kalda_model::{BrokerEpoch, BrokerId, MonotonicMs};
 use kalda_net::Stream;
-use kalda_protocol::{ApiKey, ErrorCode};
+use kalda_protocol::ErrorCode;
 use kalda_security::{Groups, Principal};
 use parking_lot::Mutex;
 use socket2::SockRef;
@@ -40,7 +40,7 @@ use frames::Frames;
 use response::Outbox;
 use turn::Turn;
 
-/// The maximum number of waiting Produce requests per connection. Above it, no further requests are
+/// The maximum number of waiting requests per connection. Above it, no further requests are
 /// read.
 const PENDING_MAX: usize = 256;
 /// How much is read at a time of the requests that are not served anymore.
@@ -250,7 +250,7 @@ pub(crate) struct Connection {
     frames: Frames,
     outbox: Outbox,
     pending: VecDeque<LaterResponse>,
-    /// The API key of the last request, whose response is in the outbox.
+    /// The API key of the last request, and of all that are pending.
     served_api: i16,
     turn: Turn,
 }
@@ -385,8 +385,8 @@ impl Connection {
             match event {
                 Event::Responded(response) => {
                     self.pending.pop_front();
-                    self.served_api = ApiKey::Produce.value();
                     self.outbox.extend(response?);
+                    self.take_ready().await?;
                 }
                 Event::Readable => {
                     if self.frames.must_wait_for_memory()? {
@@ -443,11 +443,12 @@ impl Connection {
                 continue;
             }
             let frame = self.frames.take()?.expect("the frame is complete");
-            self.served_api = dispatch::api_of(&frame);
+            let api = dispatch::api_of(&frame);
             // Rare cases are boxed, so that other connections need no memory for them.
-            if self.served_api != ApiKey::Produce.value() && !self.pending.is_empty() {
+            if !self.pending.is_empty() && (api != self.served_api || !dispatch::may_overlap(api)) {
                 Box::pin(self.finish_pending()).await?;
             }
+            self.served_api = api;
             match Box::pin(dispatch::serve(&self.broker, &self.peer, frame)).await? {
                 Served::Silent => {}
                 Served::Now(response) if self.pending.is_empty() => self.outbox.push(response),
@@ -485,10 +486,25 @@ impl Connection {
         Ok(())
     }
 
+    /// Moves the responses that are ready to the outbox, without a wait. One flush often ends many waits, and their
+    /// responses then share a `send`.
+    fn take_ready(&mut self) -> impl Future<Output = Result<(), Refusal>> {
+        poll_fn(|context| {
+            while let Some(next) = self.pending.front_mut()
+                && let Poll::Ready(response) = next.as_mut().poll(context)
+            {
+                self.pending.pop_front();
+                self.outbox.extend(response?);
+            }
+            Poll::Ready(Ok(()))
+        })
+    }
+
     /// Waits for all pending responses and writes them.
     async fn finish_pending(&mut self) -> Result<(), Ended> {
         while let Some(response) = self.pending.pop_front() {
             self.outbox.extend(response.await?);
+            self.take_ready().await?;
             self.write_responses().await?;
         }
         Ok(())

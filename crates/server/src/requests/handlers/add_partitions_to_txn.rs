@@ -24,6 +24,12 @@ const MANY_TRANSACTIONS: i16 = 4;
 const ADDED_BY_BROKER: i16 = 5;
 
 impl Handle for AddPartitionsToTxnRequest {
+    const MAY_OVERLAP: bool = true;
+
+    fn is_in_line(&self, version: i16) -> bool {
+        version < MANY_TRANSACTIONS
+    }
+
     async fn handle(self, cx: &RequestContext) -> AddPartitionsToTxnResponse {
         let mut response = AddPartitionsToTxnResponse::default();
         if cx.version < MANY_TRANSACTIONS {

@@ -3,6 +3,9 @@
 //! DeleteShareGroupState (86) and ReadShareGroupStateSummary (87). Version 1 of 85 and 87 adds the
 //! number of finished records (KIP-1226).
 
+use std::rc::Rc;
+use std::sync::Arc;
+
 use kalda_coordinator::share::{
     DeleteShareState, InitializeShareState, ReadShareState, ReadShareSummary, ShareKeyOf,
     StateBatch, StoredShareState, WriteShareState, encode_marks,
@@ -18,37 +21,44 @@ use kalda_protocol::messages::{
 
 use super::group_caller::caller;
 use crate::coordinators::shares::persister::{StateRequest, from_wire, wire};
+use crate::node::in_order::in_order;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 type Outcome<T> = Result<T, ErrorCode>;
 
-/// Sends the request for each partition to its coordinator. `read` returns the index of a partition and
+/// Sends the request for each partition to its coordinator, side by side. `read` returns the index of a partition and
 /// its request.
-async fn each<P, R: StateRequest>(
+async fn each<P, R: StateRequest + 'static>(
     cx: &RequestContext,
     group: &str,
     topics: impl Iterator<Item = (TopicId, Vec<P>)>,
     read: impl Fn(&dyn Fn(i32) -> ShareKeyOf, P) -> (i32, Outcome<R>),
 ) -> Vec<(TopicId, Vec<(i32, Outcome<R::Value>)>)> {
-    let mut results = Vec::new();
+    let (mut indexes, mut requests) = (Vec::new(), Vec::new());
     for (topic_id, partitions) in topics {
         let key = |partition| ShareKeyOf { group: group.to_owned(), topic_id, partition };
-        let mut of_topic = Vec::with_capacity(partitions.len());
-        for partition in partitions {
-            let (index, request) = read(&key, partition);
-            let result = match request {
-                Ok(request) if index >= 0 && !group.is_empty() => {
-                    let (shares, text) = (&cx.broker.coordinators.shares, key(index).text());
-                    shares.ask(&cx.broker.coordinators, &text, &caller(cx), request).await.flatten()
-                }
-                Ok(_) => Err(ErrorCode::InvalidRequest),
-                Err(error) => Err(error),
-            };
-            of_topic.push((index, result));
-        }
-        results.push((topic_id, of_topic));
+        let (of_topic, more): (Vec<_>, Vec<_>) =
+            partitions.into_iter().map(|it| read(&key, it)).unzip();
+        indexes.push((topic_id, of_topic));
+        requests.extend(more);
     }
-    results
+    let caller = Rc::new(caller(cx));
+    let results = in_order(requests, |request| {
+        let (coordinators, caller) = (Arc::clone(&cx.broker.coordinators), Rc::clone(&caller));
+        async move {
+            let request = request?;
+            if request.key().partition < 0 || request.key().group.is_empty() {
+                return Err(ErrorCode::InvalidRequest);
+            }
+            let key = request.key().text();
+            coordinators.shares.ask(&coordinators, &key, &caller, request).await.flatten()
+        }
+    });
+    let mut results = results.await.into_iter();
+    let with_results = |(topic_id, of_topic): (_, Vec<_>)| {
+        (topic_id, of_topic.into_iter().zip(&mut results).collect())
+    };
+    indexes.into_iter().map(with_results).collect()
 }
 
 /// The error fields of a result.
@@ -60,6 +70,8 @@ fn errors<T>(result: &Outcome<T>) -> (i16, Option<String>) {
 }
 
 impl Handle for initialize::InitializeShareGroupStateRequest {
+    const MAY_OVERLAP: bool = true;
+
     async fn handle(self, cx: &RequestContext) -> initialize::InitializeShareGroupStateResponse {
         let topics = self.topics.into_iter().map(|topic| (topic.topic_id, topic.partitions));
         let read = |key: &dyn Fn(i32) -> ShareKeyOf, asked: initialize::PartitionData| {
@@ -82,6 +94,8 @@ impl Handle for initialize::InitializeShareGroupStateRequest {
 }
 
 impl Handle for read::ReadShareGroupStateRequest {
+    const MAY_OVERLAP: bool = true;
+
     async fn handle(self, cx: &RequestContext) -> read::ReadShareGroupStateResponse {
         let topics = self.topics.into_iter().map(|topic| (topic.topic_id, topic.partitions));
         let read = |key: &dyn Fn(i32) -> ShareKeyOf, asked: read::PartitionData| {
@@ -115,6 +129,8 @@ impl Handle for read::ReadShareGroupStateRequest {
 }
 
 impl Handle for write::WriteShareGroupStateRequest {
+    const MAY_OVERLAP: bool = true;
+
     async fn handle(self, cx: &RequestContext) -> write::WriteShareGroupStateResponse {
         let topics = self.topics.into_iter().map(|topic| (topic.topic_id, topic.partitions));
         let read = |key: &dyn Fn(i32) -> ShareKeyOf, asked: write::PartitionData| {
@@ -145,6 +161,8 @@ impl Handle for write::WriteShareGroupStateRequest {
 }
 
 impl Handle for delete::DeleteShareGroupStateRequest {
+    const MAY_OVERLAP: bool = true;
+
     async fn handle(self, cx: &RequestContext) -> delete::DeleteShareGroupStateResponse {
         let topics = self.topics.into_iter().map(|topic| (topic.topic_id, topic.partitions));
         let read = |key: &dyn Fn(i32) -> ShareKeyOf, asked: delete::PartitionData| {
@@ -164,6 +182,8 @@ impl Handle for delete::DeleteShareGroupStateRequest {
 }
 
 impl Handle for summary::ReadShareGroupStateSummaryRequest {
+    const MAY_OVERLAP: bool = true;
+
     async fn handle(self, cx: &RequestContext) -> summary::ReadShareGroupStateSummaryResponse {
         let topics = self.topics.into_iter().map(|topic| (topic.topic_id, topic.partitions));
         let read = |key: &dyn Fn(i32) -> ShareKeyOf, asked: summary::PartitionData| {

@@ -18,6 +18,13 @@ use crate::coordinators::transactions::{Marker, MarkersToWrite, Written, write_m
 use crate::requests::dispatch::{Handle, RequestContext};
 
 impl Handle for WriteTxnMarkersRequest {
+    /// The markers are appended before the first wait, so they keep their order.
+    const MAY_OVERLAP: bool = true;
+
+    fn is_in_line(&self, _version: i16) -> bool {
+        !self.kalda_imports.is_empty()
+    }
+
     async fn handle(self, cx: &RequestContext) -> WriteTxnMarkersResponse {
         let markers: Vec<MarkersToWrite> = self.markers.into_iter().map(marker).collect();
         let written = write_markers(&cx.broker.coordinators, &markers).await;

@@ -34,9 +34,12 @@ enum Event {
     Pass {
         ms: i64,
     },
-    /// The write under way ends.
+    /// A write begins, if it may.
+    Begin,
+    /// One of the writes under way ends.
     Write {
         is_stored: bool,
+        which: usize,
     },
     /// Another broker leads the partition. A write under way may still be stored.
     Leader {
@@ -57,7 +60,9 @@ fn event() -> impl Strategy<Value = Event> {
         }),
         1 => (1..4_u32).prop_map(|member| Event::End { member }),
         2 => (0..20_000_i64).prop_map(|ms| Event::Pass { ms }),
-        6 => (0..5_u8).prop_map(|dice| Event::Write { is_stored: dice > 0 }),
+        5 => Just(Event::Begin),
+        4 => (0..5_u8, 0..4_usize).prop_map(|(dice, which)| Event::Write { is_stored: dice > 0, which }),
+        4 => (1..4_u32, 0..4_usize).prop_map(|(member, skip)| Event::Acknowledge { member, skip, len: 1, kind: ACCEPT }),
         1 => any::<bool>().prop_map(|is_stored| Event::Leader { is_stored }),
         1 => (0..5_i64).prop_map(|count| Event::DeleteRecords { count }),
     ]
@@ -74,12 +79,14 @@ struct Run {
     stored: Stored,
     log: Vec<FetchedBatch>,
     now_ms: i64,
-    writing: Option<StateWrite>,
+    writing: Vec<StateWrite>,
     /// Who has which record.
     held: BTreeMap<i64, Held>,
     /// Accepted records, with the write that stores them.
     accepting: BTreeMap<i64, WriteId>,
     accepted: BTreeSet<i64>,
+    /// Records that are stored as done, although their member may get an error.
+    processed: BTreeSet<i64>,
     deliveries: BTreeMap<i64, i16>,
     /// The count may start again at the stored one, if a new leader did not learn of the last attempts.
     is_same_leader: bool,
@@ -94,10 +101,11 @@ impl Run {
             stored: Stored { start: Some(Offset(0)), batches: Vec::new() },
             log,
             now_ms: 0,
-            writing: None,
+            writing: Vec::new(),
             held: BTreeMap::new(),
             accepting: BTreeMap::new(),
             accepted: BTreeSet::new(),
+            processed: BTreeSet::new(),
             deliveries: BTreeMap::new(),
             is_same_leader: true,
             log_start: 0,
@@ -122,13 +130,14 @@ impl Run {
                 let now_ms = self.now_ms;
                 self.held.retain(|_, held| held.until_ms > now_ms);
             }
-            Event::Write { is_stored } => self.write(is_stored),
+            Event::Begin => self.writing.extend(self.partition.take_write(&RULES, clock(0))),
+            Event::Write { is_stored, which } => self.end_write(which, is_stored),
             Event::Leader { is_stored } => {
-                if let Some(write) = self.writing.take_if(|_| is_stored) {
+                if let Some(write) = self.writing.pop().filter(|_| is_stored) {
                     self.keep(&write);
                     self.on_accepted(write.id);
                 }
-                self.writing = None;
+                self.writing.clear();
                 self.accepting.clear();
                 self.held.clear();
                 self.is_same_leader = false;
@@ -197,12 +206,18 @@ impl Run {
         }
     }
 
-    /// Ends the write under way, or begins one.
-    fn write(&mut self, is_stored: bool) {
-        let Some(write) = self.writing.take() else {
-            self.writing = self.partition.take_write(&RULES, clock(0));
-            return;
-        };
+    /// Stores everything.
+    fn write_all(&mut self) {
+        self.apply(&Event::Begin);
+        while !self.writing.is_empty() {
+            self.end_write(0, true);
+            self.apply(&Event::Begin);
+        }
+    }
+
+    fn end_write(&mut self, which: usize, is_stored: bool) {
+        let Some(at) = which.checked_rem(self.writing.len()) else { return };
+        let write = self.writing.remove(at);
         self.partition.on_written(write.id, is_stored, &RULES, MonotonicMs(self.now_ms));
         if is_stored {
             self.keep(&write);
@@ -217,6 +232,8 @@ impl Run {
     }
 
     fn keep(&mut self, write: &StateWrite) {
+        // A member has accepted these, and the start of a later write may pass them although their own write fails.
+        self.processed.extend(self.accepting.keys().filter(|offset| **offset < write.start.0));
         self.stored.start = self.stored.start.max(Some(write.start));
         merge(&mut self.stored.batches, &write.batches, write.start);
     }
@@ -226,9 +243,7 @@ impl Run {
         self.apply(&Event::End { member: 1 });
         self.apply(&Event::End { member: 2 });
         self.apply(&Event::End { member: 3 });
-        for _ in 0..2 {
-            self.write(true);
-        }
+        self.write_all();
         for _ in 0..1_000 {
             if self.partition.start() == Offset(203) {
                 break;
@@ -237,12 +252,16 @@ impl Run {
             while !self.held.is_empty() {
                 self.acknowledge(Member(9), 0, 1_000, ACCEPT);
             }
-            self.write(true);
-            self.write(true);
+            self.write_all();
         }
         assert_eq!(self.partition.start(), Offset(203), "everything is done");
         for offset in self.log_start..203 {
-            assert!(self.accepted.contains(&offset) || rejected(offset), "{offset} is lost");
+            assert!(
+                self.accepted.contains(&offset)
+                    || self.processed.contains(&offset)
+                    || rejected(offset),
+                "{offset} is lost"
+            );
         }
     }
 }

@@ -256,6 +256,8 @@ static MAY_RESPOND: Semaphore = Semaphore::const_new(0);
 impl Gathered for Item {
     type Response = Vec<u32>;
 
+    const IN_FLIGHT_MAX: usize = 2;
+
     fn gathering(_: &Coordinators) -> &Gathering<Self> {
         &ITEMS
     }
@@ -277,22 +279,28 @@ impl Gathered for Item {
 }
 
 #[test]
-fn items_for_one_broker_are_batched_while_a_request_is_in_flight() {
+fn items_for_one_broker_are_batched_while_enough_requests_are_in_flight() {
     let rig = Rig::start(&[("node.id", "7")]);
     run(async {
         let ask = |number| Gathering::send(&rig.broker.coordinators, BrokerId(7), Item(number));
-        let first = ask(1);
-        while ITEMS.waiting(BrokerId(7)) == Some(1) {
+        let mut in_flight = Vec::new();
+        for numbers in [[1, 2], [3, 4]] {
+            in_flight.extend(numbers.map(ask));
+            while ITEMS.waiting(BrokerId(7)) != Some(0) {
+                tokio::task::yield_now().await;
+            }
+        }
+        for number in [5, 6, 16, 7] {
+            in_flight.push(ask(number));
             tokio::task::yield_now().await;
         }
-        let rest = [2, 3, 13, 4].map(ask);
-        MAY_RESPOND.add_permits(3);
-        assert_eq!(first.response().await, Ok(vec![1]));
-        let [second, third, excluded, behind] = rest;
-        assert_eq!(second.response().await, Ok(vec![2, 3]));
-        assert_eq!(third.response().await, Ok(vec![2, 3]));
-        assert_eq!(excluded.response().await, Ok(vec![13, 4]));
-        assert_eq!(behind.response().await, Ok(vec![13, 4]));
+        assert_eq!(ITEMS.waiting(BrokerId(7)), Some(4));
+        MAY_RESPOND.add_permits(4);
+        let requests: [&[u32]; 8] =
+            [&[1, 2], &[1, 2], &[3, 4], &[3, 4], &[5, 6, 7], &[5, 6, 7], &[16], &[5, 6, 7]];
+        for (item, request) in in_flight.into_iter().zip(requests) {
+            assert_eq!(item.response().await, Ok(request.to_vec()));
+        }
         // The response fails at once if the broker does not exist.
         let lost = Gathering::send(&rig.broker.coordinators, BrokerId(8), Item(5));
         assert_eq!(lost.response().await, Err(ErrorCode::NetworkException));
