@@ -4,6 +4,7 @@
 //! Versions are pinned. Nothing is installed outside of `target/`.
 
 use std::fs;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -90,3 +91,17 @@ fn last_lines(printed: &[u8]) -> Vec<String> {
 
 /// The number of lines of each output in the error of a failed command.
 const ERROR_LINES: usize = 4;
+
+/// The directory with the program of these Go files, and with those of the `packages`.
+pub(crate) fn go_programs(
+    name: &str,
+    files: &[(&str, &str)],
+    packages: &[&str],
+) -> Outcome<PathBuf> {
+    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(files);
+    once(&format!("{name}-{hash:x}"), |directory| {
+        files.iter().try_for_each(|(name, text)| fs::write(directory.join(name), text))?;
+        let build = ["build", "-buildvcs=false", "-o", ".", "."];
+        succeed(Command::new("go").args(build).args(packages).current_dir(directory)).map(drop)
+    })
+}

@@ -18,6 +18,7 @@ mod memory;
 mod million;
 mod options;
 mod plot;
+mod production;
 mod queues;
 mod report;
 mod report_file;
@@ -53,6 +54,7 @@ type Measure = fn(&Bench, &mut Part) -> Outcome<()>;
 
 /// In the order in which they run. A part belongs here only if the docs publish its result.
 const PARTS: &[(&str, &str, Measure)] = &[
+    ("production", "Three nodes with TLS", production::measure),
     ("defaults", "Defaults against defaults", defaults::measure),
     ("synced", "Both sync before they respond", defaults::measure_synced),
     (

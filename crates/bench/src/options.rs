@@ -70,6 +70,7 @@ pub(crate) struct Scale {
     pub(crate) pace: Pace,
     pub(crate) paced_rounds: usize,
     pub(crate) defaults: defaults::Scale,
+    pub(crate) production_partitions: u32,
     pub(crate) cluster: cluster::Scale,
     /// Whether the run should be short.
     pub(crate) is_quick: bool,
@@ -92,6 +93,7 @@ const FULL: Scale = Scale {
         rounds: 3,
         warm_ups: 8,
     },
+    production_partitions: 12,
     cluster: cluster::Scale { kafka_silences: 3, silences: 100, created: 10_000 },
     is_quick: false,
 };
@@ -113,6 +115,7 @@ const QUICK: Scale = Scale {
         rounds: 1,
         warm_ups: 2,
     },
+    production_partitions: 12,
     cluster: cluster::Scale { kafka_silences: 1, silences: 5, created: 1_000 },
     is_quick: true,
 };
@@ -128,7 +131,7 @@ pub(crate) fn usage() -> String {
          --quick        smaller loads and fewer rounds; without --only, the parts defaults and start\n  \
          --alone        without Apache Kafka\n  \
          --only PART    of {}\n  \
-         --partitions N instead of 10000 in held and death; only N in the parts with default settings\n  \
+         --partitions N instead of 10000 in held and death; only N in production and the parts with default settings\n  \
          --binary PATH  instead of target/dist/kalda\n  \
          --report DIR   writes report.md and its charts to DIR\n\n\
          kalda-bench load large|fetch|small:CONNECTIONS|fill|group|share ADDRESS TOPIC AMOUNT\n  \
@@ -192,6 +195,7 @@ pub(crate) fn parse(arguments: &[String]) -> Result<Command, String> {
                 let count = u32::try_from(count).map_err(|error| format!("{argument}: {error}"))?;
                 let (defaults, only) = (&mut options.scale.defaults, &*vec![count].leak());
                 (defaults.partitions, defaults.synced_partitions) = (only, only);
+                options.scale.production_partitions = count;
             }
             "--report" => options.report = Some(PathBuf::from(value()?)),
             "--only" => options.only.extend(value()?.split(',').map(str::to_owned)),

@@ -17,8 +17,13 @@ const WORKERS: [u32; 3] = [1, 16, 200];
 /// How many jobs a worker takes at a time.
 const TAKES: [u32; 2] = [1, 100];
 /// The names in the report and for the workers. The last one has order by key.
-const SYSTEMS: [(&str, &str); 4] =
-    [("Kalda", "kalda"), ("NATS", "nats"), ("RabbitMQ", "rabbitmq"), ("Kalda by key", "kalda")];
+const SYSTEMS: [(&str, &str); 5] = [
+    ("Kalda", "kalda"),
+    ("NATS", "nats"),
+    ("NATS with AckSync", "nats-sync"),
+    ("RabbitMQ", "rabbitmq"),
+    ("Kalda by key", "kalda"),
+];
 
 /// How much a run measures.
 #[derive(Clone, Copy)]
@@ -42,7 +47,7 @@ struct Tools<'a> {
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
     let scale = if bench.scale.is_quick { QUICK } else { FULL };
     let (tools, home) = (Tools { bench, go: peers::go_programs()? }, tempfile::tempdir()?);
-    part.note("Kalda syncs an acknowledgement before it replies. RabbitMQ syncs it, and has no reply. NATS stores them in the background.");
+    part.note("Kalda syncs an acknowledgement before it replies. RabbitMQ syncs it, and has no reply. NATS stores them in the background. With `AckSync`, its worker waits for a reply.");
     let directory = |name: &str| {
         let directory = home.path().join(name);
         std::fs::create_dir(&directory).map(|()| directory)
@@ -52,7 +57,7 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
         tools.fill("nats", nats, scale.jobs)
     })?;
     let (rabbit, _port_mapper) = peers::start_rabbitmq(&directory("rabbitmq")?)?;
-    let (brokers, mut groups) = ([&kalda, &nats, &rabbit, &kalda], 0..);
+    let (brokers, mut groups) = ([&kalda, &nats, &nats, &rabbit, &kalda], 0..);
     for (take, workers) in TAKES.into_iter().flat_map(|take| WORKERS.map(|workers| (take, workers)))
     {
         let mut figures: [[Samples; SYSTEMS.len()]; 3] = Default::default();

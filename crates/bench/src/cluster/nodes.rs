@@ -39,6 +39,7 @@ pub(crate) struct Cluster {
     pub(crate) system: System,
     nodes: Vec<Node>,
     directory: TempDir,
+    tls_address: Option<SocketAddr>,
     /// `None` if the nodes share the loopback interface.
     pub(super) network: Option<Network>,
 }
@@ -59,25 +60,39 @@ impl Cluster {
 
     /// Like [`Cluster::start`], with the first nodes in these directories.
     pub(crate) fn start_on(bench: &Bench, system: System, disks: &[&Path]) -> Outcome<Self> {
-        Self::start_at(bench, system, &free_ports(2 * NODES.len())?, None, disks)
+        Self::start_at(bench, system, &free_ports(2 * NODES.len())?, None, disks, &[])
+    }
+
+    /// Like [`Cluster::start`], with a second listener that has these settings of TLS. The brokers use it too.
+    pub(crate) fn start_with_tls(bench: &Bench, system: System, tls: &[String]) -> Outcome<Self> {
+        Self::start_at(bench, system, &free_ports(3 * NODES.len())?, None, &[], tls)
     }
 
     /// Like [`Cluster::start`], with each node in a network namespace.
     pub(super) fn start_apart(bench: &Bench, system: System) -> Outcome<Self> {
         let at = |port| NODES.map(|id| SocketAddr::new(Network::address(id), port));
-        Self::start_at(bench, system, &[at(9092), at(9093)].concat(), Some(Network::create()?), &[])
+        Self::start_at(
+            bench,
+            system,
+            &[at(9092), at(9093)].concat(),
+            Some(Network::create()?),
+            &[],
+            &[],
+        )
     }
 
-    /// `ports` has the addresses for clients, and then those of the controllers.
+    /// `ports` has the addresses for clients, then those of the controllers, and then those with TLS, if any.
     fn start_at(
         bench: &Bench,
         system: System,
         ports: &[SocketAddr],
         network: Option<Network>,
         disks: &[&Path],
+        tls: &[String],
     ) -> Outcome<Self> {
         let directory = tempfile::tempdir()?;
         let (clients, controllers) = ports.split_at(NODES.len());
+        let secured = &controllers[NODES.len()..];
         let voters: Vec<String> =
             NODES.iter().zip(controllers).map(|(id, address)| format!("{id}@{address}")).collect();
         let mut nodes = Vec::new();
@@ -88,9 +103,17 @@ impl Cluster {
                 None => fs::create_dir(&own)?,
             }
             let mut settings = SETTINGS.map(str::to_owned).to_vec();
+            let mut listeners =
+                format!("listeners=PLAINTEXT://{address},CONTROLLER://{controller}");
+            if let Some(secured) = secured.get(nodes.len()) {
+                listeners += &format!(",SSL://{secured}");
+                settings.push("inter.broker.listener.name=SSL".to_owned());
+                settings.push("listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL".to_owned());
+                settings.extend_from_slice(tls);
+            }
             settings.extend([
                 format!("node.id={id}"),
-                format!("listeners=PLAINTEXT://{address},CONTROLLER://{controller}"),
+                listeners,
                 format!("controller.quorum.voters={}", voters.join(",")),
                 format!("log.dirs={}", own.join("data").display()),
             ]);
@@ -101,7 +124,7 @@ impl Cluster {
         for node in &mut nodes {
             node.broker.await_ready(|_, metadata| Ok(metadata.brokers.len() == NODES.len()))?;
         }
-        Ok(Self { system, nodes, directory, network })
+        Ok(Self { system, nodes, directory, network, tls_address: secured.first().copied() })
     }
 
     /// The address of a node for clients.
@@ -109,8 +132,13 @@ impl Cluster {
         Ok(self.node(id)?.address)
     }
 
+    /// The address of one node for clients with TLS.
+    pub(crate) fn tls_address(&self) -> Outcome<SocketAddr> {
+        Ok(self.tls_address.ok_or("the cluster has no listener with TLS")?)
+    }
+
     /// The process of a node.
-    pub(super) fn broker(&self, id: i32) -> Outcome<&Broker> {
+    pub(crate) fn broker(&self, id: i32) -> Outcome<&Broker> {
         Ok(&self.node(id)?.broker)
     }
 

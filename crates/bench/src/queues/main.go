@@ -44,7 +44,10 @@ type worker interface {
 }
 
 func main() {
-	systems := map[string]system{"kalda": kalda(os.Args[2]), "nats": jetStream(os.Args[2]), "rabbitmq": rabbit(os.Args[2])}
+	address := os.Args[2]
+	systems := map[string]system{
+		"kalda": kalda(address), "nats": jetStream{address, false}, "nats-sync": jetStream{address, true}, "rabbitmq": rabbit(address),
+	}
 	queue, ctx := systems[os.Args[1]], context.Background()
 	number := func(index int) int {
 		value, err := strconv.Atoi(os.Args[index])

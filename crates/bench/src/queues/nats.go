@@ -8,11 +8,15 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// jetStream is the address of a NATS server. Its stream keeps acknowledged jobs, as a topic does.
-type jetStream string
+// jetStream is a NATS server. Its stream keeps acknowledged jobs, as a topic does.
+type jetStream struct {
+	address string
+	// Whether a worker waits for the reply to an acknowledgement.
+	syncs bool
+}
 
 func (j jetStream) open() (jetstream.JetStream, error) {
-	connection, err := nats.Connect(string(j), nats.Timeout(time.Minute))
+	connection, err := nats.Connect(j.address, nats.Timeout(time.Minute))
 	if err != nil {
 		return nil, err
 	}
@@ -44,6 +48,7 @@ type natsWorker struct {
 	connection *nats.Conn
 	consumer   jetstream.Consumer
 	take       int
+	syncs      bool
 }
 
 func (j jetStream) connect(ctx context.Context, group string, take int) (worker, error) {
@@ -55,20 +60,25 @@ func (j jetStream) connect(ctx context.Context, group string, take int) (worker,
 	if err != nil {
 		consumer, err = client.CreateConsumer(ctx, queueName, jetstream.ConsumerConfig{Durable: group, MaxAckPending: -1})
 	}
-	return natsWorker{client.Conn(), consumer, take}, err
+	return natsWorker{client.Conn(), consumer, take, j.syncs}, err
 }
 
-// The worker does not wait for a reply to its acknowledgements.
-func (w natsWorker) work(context.Context) (count int, err error) {
+func (w natsWorker) work(ctx context.Context) (count int, err error) {
 	batch, err := w.consumer.Fetch(w.take, jetstream.FetchMaxWait(5*time.Second))
 	if err != nil {
 		return 0, err
 	}
 	for message := range batch.Messages() {
-		if err := message.Ack(); err != nil {
+		count++
+		// The reply to the last one follows those before it. DoubleAck is this API's name for AckSync.
+		if w.syncs && count == w.take {
+			err = message.DoubleAck(ctx)
+		} else {
+			err = message.Ack()
+		}
+		if err != nil {
 			return count, err
 		}
-		count++
 	}
 	return count, batch.Error()
 }

@@ -1,13 +1,12 @@
 //! Installs and starts NATS and RabbitMQ. They listen only on this machine, at free ports.
 
 use std::fs;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::Outcome;
 use crate::broker::{Broker, free_address};
-use crate::downloads::{once, succeed};
+use crate::downloads::{self, once, succeed};
 
 const GO_FILES: [(&str, &str); 6] = [
     ("go.mod", include_str!("go.mod")),
@@ -20,13 +19,7 @@ const GO_FILES: [(&str, &str); 6] = [
 
 /// The directory with the programs `jobs` and `nats-server`.
 pub(super) fn go_programs() -> Outcome<PathBuf> {
-    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(GO_FILES);
-    once(&format!("jobs-{hash:x}"), |directory| {
-        GO_FILES.iter().try_for_each(|(name, text)| fs::write(directory.join(name), text))?;
-        let build =
-            ["build", "-buildvcs=false", "-o", ".", ".", "github.com/nats-io/nats-server/v2"];
-        succeed(Command::new("go").args(build).current_dir(directory)).map(drop)
-    })
+    downloads::go_programs("jobs", &GO_FILES, &["github.com/nats-io/nats-server/v2"])
 }
 
 /// Starts NATS with `sync_interval: always`. It runs without that during `fill`, where it would sync each job alone.
