@@ -2,7 +2,7 @@
 
 from fixtures.check import Check, Full
 
-from . import proxy, records, safety
+from . import jobs, proxy, records, safety
 from .client import Api, same
 
 
@@ -13,6 +13,7 @@ def checks(megabytes):
         Check("v2", "a session: positions and commits", Full(proxy.sessions)),
         Check("v2", "sessions join and expire, and each record is read once", Full(proxy.rebalance)),
         Check("v3", "three nodes: topics, settings, groups and all links", Full(proxy.administration)),
+        Check("jobs", "three nodes: each takes the receipts of the others", jobs.any_node),
         Check("curl", "lines, pages, searches and live readers", Full(records.pages)),
         Check("chromium", "EventSource across restarts, and a page of another site", Full(records.browser)),
         Check("streams", "flat memory", Full(lambda rig: records.flat_memory(rig, megabytes))),

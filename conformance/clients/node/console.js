@@ -27,7 +27,7 @@ async function main() {
     page.on("pageerror", (error) => problems.push(String(error)));
     page.on("console", (message) => message.type() === "error" && !REFUSED.test(message.location().url) && problems.push(message.text()));
     await firstPage(page);
-    for (const step of [topics, records, schemas, live, produce, lineEnds, resend, deadLetter, since, usage, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone, failedRecords]) {
+    for (const step of [topics, records, schemas, live, produce, lineEnds, resend, deadLetter, since, usage, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone, failedRecords, queues]) {
       try {
         console.time(step.name);
         await step(page);
@@ -262,11 +262,28 @@ async function failedRecords(page) {
   await open(page, "/groups/mails");
   await text(page, "no longer in the topic");
   const cells = await page.getByRole("row", { name: /anna/ }).getByRole("cell").allInnerTexts();
-  assert.deepEqual(cells.toSpliced(4, 1), ["mails", "0", "1", "1", "anna", '{"to":"<b>anna</b>@example.org"}']);
+  assert.deepEqual(cells.toSpliced(4, 1), ["mails", "0", "1", "1", "rejected", "anna", '{"to":"<b>anna</b>@example.org"}']);
   await page.getByRole("button", { name: "Drop the failed records" }).click();
   await text(page, "This will drop");
   await page.getByRole("dialog").getByRole("button", { name: "Drop" }).click();
   await page.getByRole("row", { name: /anna/ }).waitFor({ state: "detached" });
+}
+
+async function queues(page) {
+  execFileSync(kalda, ["produce", "mails", "-K|", "--bootstrap-server", bootstrap], { input: "carl|1\ndora|2\n", stdio: "pipe" });
+  await open(page, "/queues");
+  const [row, dialog] = [page.getByRole("row", { name: /mails/ }), page.getByRole("dialog")];
+  const ready = (count) => row.getByRole("cell").nth(1).filter({ hasText: count }).waitFor();
+  await ready("2");
+  await row.getByRole("button", { name: "Cancel jobs of mails" }).click();
+  await dialog.getByLabel("Key").fill("carl");
+  await dialog.getByRole("button", { name: "Cancel jobs" }).click();
+  await text(page, "This will cancel up to 1 job");
+  await dialog.getByRole("button", { name: "Cancel jobs" }).click();
+  await ready("1");
+  await row.getByRole("button", { name: "Pause mails" }).click();
+  await dialog.getByRole("button", { name: "Pause" }).click();
+  await row.getByRole("button", { name: "Resume mails" }).waitFor();
 }
 
 async function since(page) {

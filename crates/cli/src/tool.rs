@@ -74,7 +74,12 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
         &[],
         "List, describe, seek, alter and delete groups of all kinds",
     ),
-    (Tool::Own("queue"), "queue", &[], "Create job queues, and list or retry their failed records"),
+    (
+        Tool::Own("queue"),
+        "queue",
+        &[],
+        "Create job queues, run their workers, and see or steer their jobs",
+    ),
     (
         Tool::Own("partition"),
         "partition",
@@ -429,7 +434,7 @@ fn run_class(call: &Call) -> Outcome {
 
 /// The commands that the first screen describes. It only names the others.
 const EVERYDAY: [(&str, &[&str]); 2] = [
-    ("Records", &["topic", "produce", "consume", "group", "schema"]),
+    ("Records", &["topic", "produce", "consume", "group", "queue", "schema"]),
     (
         "Cluster",
         &[

@@ -33,13 +33,19 @@ impl Shell {
         shell
     }
 
-    /// Words in front such as `A=b` are variables. Returns the exit code and both outputs.
-    pub(crate) fn call(&self, line: &str, input: &str) -> (i32, String) {
+    /// Words in front such as `A=b` are variables.
+    pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
         command.env_clear().env("HOME", self.home.path()).current_dir(self.home.path());
         command.envs(line.split(' ').map_while(|it| it.split_once('=')));
         command.args(line.split(' ').skip_while(|it| it.contains('=')));
-        let mut child = command
+        command
+    }
+
+    /// Returns the exit code and both outputs.
+    pub(crate) fn call(&self, line: &str, input: &str) -> (i32, String) {
+        let mut child = self
+            .command(line)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::nouns::Shell;
 
-const LONG: Duration = Duration::from_secs(60);
+pub(crate) const LONG: Duration = Duration::from_secs(60);
 pub(crate) const ONE_STATE_PARTITION: &[(&str, &str)] =
     &[("share.coordinator.state.topic.num.partitions", "1")];
 
@@ -40,7 +40,7 @@ pub(crate) async fn work(
     seen
 }
 
-fn failed(shell: &Shell, group: &str) -> Vec<String> {
+pub(crate) fn failed(shell: &Shell, group: &str) -> Vec<String> {
     let rows: Vec<Value> =
         serde_json::from_str(&shell.ok(&format!("queue failed {group} --json"))).unwrap();
     rows.iter()
@@ -53,6 +53,8 @@ async fn a_queue_keeps_its_order_and_its_failures_and_retries_them_for_itself() 
     let mut shell = Shell::start(&[("share.coordinator.state.topic.num.partitions", "1")]).await;
     shell.refuses("queue create q --pauses soon", "soon is no pause");
     shell.refuses("queue create q --attempts 99", "share.delivery.count.limit");
+    shell.refuses("queue create q --pauses 10,60", "10 needs a unit");
+    shell.refuses("queue create q --lock 13h", "at most 43200000");
     shell.refuses("group alter q -c kalda.share.retry.pauses=1x", "1x is no pause");
     let letters = "group alter q -c errors.deadletterqueue.topic.name";
     shell.refuses(&format!("{letters}=dead"), "must start with `dlq.`");

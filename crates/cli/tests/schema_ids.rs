@@ -8,7 +8,7 @@ use crate::records::{content, post, run, with_registry};
 
 const PAYMENT: &str = r#"{"payer":"anna","payee":"bob"}"#;
 
-async fn register(url: &str, subject: &str, fields: [&str; 2]) {
+pub(crate) async fn register(url: &str, subject: &str, fields: [&str; 2]) {
     let fields = fields.map(|name| json!({"name": name, "type": "string"}));
     let schema = json!({"type": "record", "name": "R", "fields": fields}).to_string();
     post(format!("{url}/subjects/{subject}/versions"), json!({ "schema": schema })).await.unwrap();

@@ -173,6 +173,25 @@ fn cases() -> Vec<Case> {
             json!({ "group": "jobs", "isRetry": true }),
         ),
         case("destructive", "queue drop jobs", "settleFailed", json!({ "group": "jobs" })),
+        case(
+            "safe",
+            "queue alter jobs --attempts 9",
+            "changeQueue",
+            json!({ "group": "jobs", "settings": { "share.delivery.count.limit": "9" } }),
+        ),
+        case(
+            "safe",
+            "queue pause jobs",
+            "pauseQueue",
+            json!({ "group": "jobs", "isPaused": true }),
+        ),
+        case(
+            "destructive",
+            "queue cancel jobs --key k",
+            "cancelJobs",
+            json!({ "group": "jobs", "key": "k" }),
+        ),
+        case("destructive", "queue delete jobs", "deleteQueue", json!({ "group": "jobs" })),
         case("safe", "acl allow bob read -t t", "addAcls", json!({ "acls": acl })),
         case("destructive", "acl delete bob read -t t", "deleteAcls", json!({ "acls": acl })),
         case(

@@ -147,7 +147,7 @@ impl ClientBuilder {
 #[derive(Clone, Debug)]
 pub struct Client {
     properties: Properties,
-    cluster: Arc<Cluster>,
+    pub(crate) cluster: Arc<Cluster>,
 }
 
 impl Client {

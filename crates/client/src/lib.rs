@@ -106,8 +106,9 @@ pub use cluster::Node;
 pub use config::{ConfigError, Properties};
 pub use connection::{Connection, Token};
 pub use consumer::{
-    Acknowledge, ConsumedRecord, Consumer, GroupConsumer, Marker, OffsetStore, RebalanceListener,
-    Rebalancing, RecordStream, Seek, ShareConsumer, SharedRecord, StoreResult, Subscription,
+    Acknowledge, ConsumedRecord, Consumer, GroupConsumer, Job, Marker, OffsetStore, Queues,
+    RebalanceListener, Rebalancing, Receipt, RecordStream, Seek, Settlement, ShareConsumer,
+    SharedRecord, StoreResult, Subscription,
 };
 pub use environment::Environment;
 pub use error::Error;

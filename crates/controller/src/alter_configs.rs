@@ -8,12 +8,13 @@ use kalda_extensions::settings::{
     DELETION_PROTECTION, ERASE_ORDERS, TOPIC_RULE, is_of_backup_or_mirror, is_topic_state,
 };
 use kalda_extensions::state::past;
+use kalda_extensions::state::queue::HELD_BY;
 use kalda_extensions::state::store;
 use kalda_metadata::Notes;
 use kalda_metadata::client_metrics::read_patterns;
 use kalda_metadata::config::{
-    ConfigKey, ConfigType, MIN_INSYNC_REPLICAS, broker_key, check_group_bounds, client_metrics_key,
-    custom_key, group_key, is_store_key, listener_dynamic_key, topic_key, topic_rule_key,
+    ConfigKey, ConfigType, MIN_INSYNC_REPLICAS, broker_key, client_metrics_key, custom_key,
+    group_key, is_store_key, listener_dynamic_key, topic_key, topic_rule_key,
 };
 use kalda_metadata::{ConfigResource, ResourceType, TopicImage, VIEW_SOURCE};
 use kalda_model::{BrokerId, CollectTree as _, Uuid};
@@ -226,6 +227,7 @@ impl Controller<'_> {
             value.iter().try_for_each(|text| check_rule(resource, name, text))?;
         }
         self.check_one_min_insync(resource, changes)?;
+        self.check_group_bounds(resource, changes)?;
         self.check_group_sessions(resource, changes)?;
         self.check_defaults_of_protected(resource, changes)?;
         self.check_topic(resource, changes)
@@ -329,6 +331,7 @@ impl Controller<'_> {
                 || is_of_backup_or_mirror(name)
                 || name.starts_with(TOPIC_RULE)
                 || name == DELETION_PROTECTION
+                || name == HELD_BY
         };
         let names = now.into_iter().flat_map(|map| map.keys()).filter(|name| !stays(name));
         let mut changes: Changes = names.map(|name| (name.clone(), None)).collect_tree();
@@ -451,9 +454,7 @@ impl Controller<'_> {
             let text = format!("Configuration '{}' values must not be empty.", key.name);
             return Err(Refusal::new(ErrorCode::InvalidConfig, text));
         }
-        if kind == ResourceType::Group {
-            check_group_bounds(key.name, value, self.static_config)
-                .map_err(|invalid| Refusal::new(ErrorCode::InvalidConfig, invalid.reason))?;
+        if kind == ResourceType::Group || key.name == HELD_BY {
             self.check_queue(key.name, value)?;
         }
         if kind == ResourceType::ClientMetrics {

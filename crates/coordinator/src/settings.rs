@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
+use kalda_extensions::state::queue::LIMITS;
 use kalda_metadata::{ConfigResource, Image, ResourceType};
 use kalda_model::BrokerId;
 
@@ -163,6 +164,17 @@ impl<N: Ord + Copy + FromStr> GroupNumber<N> {
     pub fn of(&self, image: &Image, group: &str) -> N {
         let own = own_number(image, group, self.name);
         own.map_or(self.default, |own: N| own.clamp(*self.bounds.start(), *self.bounds.end()))
+    }
+}
+
+impl GroupNumber {
+    /// The number for a share group. A queue has limits of its own.
+    #[must_use]
+    pub fn of_share_group(&self, image: &Image, group: &str) -> i32 {
+        let limit = LIMITS.iter().find(|(name, _)| *name == self.name && image.is_queue(group));
+        let own = own_number(image, group, self.name)
+            .filter(|own| limit.is_some_and(|(_, max)| own <= max));
+        own.unwrap_or_else(|| self.of(image, group))
     }
 }
 

@@ -10,6 +10,7 @@ use kalda_client::{Client, ClientBuilder, Error};
 use kalda_inspect::schemas::Schemas;
 use tokio::time::{Instant, sleep_until};
 
+use crate::jobs::Takers;
 use crate::writing::Producers;
 use crate::{Node, User};
 
@@ -30,6 +31,7 @@ pub(crate) struct Account {
     pub(crate) client: Client,
     pub(crate) schemas: Arc<Schemas>,
     pub(crate) producers: Producers,
+    pub(crate) takers: Takers,
     builder: ClientBuilder,
     used: Cell<Instant>,
 }
@@ -59,6 +61,7 @@ impl Accounts {
         let account = Rc::new(Account {
             schemas: Schemas::of_cluster(client.clone()).into(),
             producers: Producers::default(),
+            takers: Takers::default(),
             used: Cell::new(Instant::now()),
             client,
             builder,

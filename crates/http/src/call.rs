@@ -86,7 +86,10 @@ impl<'a> Call<'a> {
         match self.parameters.iter().find(|(name, _)| !known.contains(&name.as_str())) {
             Some((name, _)) => Err(Failure::new(
                 code::MALFORMED,
-                format!("{name} is not a parameter; there are {}.", known.join(", ")),
+                format!(
+                    "{name} is not a parameter; there are {}.",
+                    if known.is_empty() { "none".to_owned() } else { known.join(", ") }
+                ),
             )),
             None => Ok(()),
         }

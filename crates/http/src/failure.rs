@@ -30,6 +30,7 @@ pub(crate) mod code {
     pub(crate) const SESSION_EXISTS: u32 = 40902;
     pub(crate) const WRONG_STATE: u32 = 40903;
     pub(crate) const INCOMPLETE: u32 = 40904;
+    pub(crate) const VOID_RECEIPT: u32 = 40905;
     pub(crate) const TOO_LARGE: u32 = 413;
     pub(crate) const WRONG_TYPE: u32 = 415;
     pub(crate) const INVALID: u32 = 422;

@@ -1,4 +1,4 @@
-//! The HTTP API: versions 2 and 3 of Confluent's REST proxy, and records without a session.
+//! The HTTP API: versions 2 and 3 of Confluent's REST proxy, records without a session, and the jobs of queues.
 //!
 //! The server identifies the user, and passes the request to [`RestApi::respond`]. The API reaches the
 //! cluster as a Kafka client with the principal of that user, so ACLs and quotas apply. It must never
@@ -10,6 +10,7 @@ mod accounts;
 mod call;
 mod failure;
 mod formats;
+mod jobs;
 mod json;
 mod lines;
 mod reading;

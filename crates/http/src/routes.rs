@@ -9,7 +9,7 @@ use crate::call::{Call, Reply, unescaped};
 use crate::failure::{Failure, code};
 use crate::v2::consumers;
 use crate::v3::{acls, cluster, configs, groups, records, topics};
-use crate::{json, lines, reading, v2};
+use crate::{jobs, json, lines, reading, v2};
 
 const DESCRIPTION: &str = include_str!("../openapi.json");
 
@@ -45,6 +45,11 @@ const ROUTES: &[(&str, &str, Handler)] = routes! {
         POST "/{topic}/partitions/{partition}" => v2::produce::produce,
         GET "/{topic}/partitions/{partition}/offsets" => v2::topics::offsets,
         GET "/{topic}/partitions/{partition}/records" => reading::respond,
+    }
+    "" {
+        POST "/queues/{queue}/jobs" => jobs::take,
+        POST "/jobs/{step}" => jobs::settle,
+        POST "/jobs/{receipt}/{step}" => jobs::settle,
     }
     "/consumers/{group}" {
         POST "" => consumers::create,

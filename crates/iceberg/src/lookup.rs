@@ -306,22 +306,17 @@ impl<'a> Lookup<'a> {
         Ok(Ok(Found { id, name: format!("schema {id}"), number, schema }))
     }
 
-    /// Why the producer may have meant another schema. Each registry gives out the same numbers, and binary data also
-    /// decodes with a wrong schema. JSON names its own fields.
+    /// Why the producer may have meant another schema. JSON names its own fields.
     async fn foreign(&self, id: i32, schema: &Schema) -> Result<Option<String>> {
         if schema.format() == Format::Json {
             return Ok(None);
         }
         let own = format!("{}-value", self.topic);
-        let path =
-            format!("/schemas/ids/{id}/subjects?deleted=true&subject={}", percent::encode(&own));
-        let (subjects, names) = (self.get(&path).await?, schema.record_names());
-        let is_own = |subject: &str| {
-            subject.rsplit(':').next() == Some(&own) || names.iter().any(|it| subject.ends_with(it))
-        };
-        let is_foreign = subjects
-            .as_array()
-            .is_some_and(|all| !all.iter().filter_map(|it| it.as_str()).any(is_own));
+        let is_foreign =
+            match self.registry.is_of_topic((id, schema), self.topic, Side::Value).await {
+                Err(error) if error.status() >= 500 => return Err(unavailable(&error)),
+                is_own => !is_own.unwrap_or(true),
+            };
         Ok(is_foreign.then(|| {
             format!("schema {id} is not in {own}. Register it there, or set iceberg.schema.registry.url if the producers use another registry")
         }))

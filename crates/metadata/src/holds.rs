@@ -1,15 +1,17 @@
 //! Finds the holds of copiers in the metadata.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_extensions::state::hold::{
-    DURATION_MS_MAX, ERASURES, Hold, PARTITIONS_MAX, RELEASED, StoredHold, table_writer,
+    DURATION_MS_MAX, ERASURES, Hold, PARTITIONS_MAX, QUEUE_PREFIX, RELEASED, StoredHold,
+    table_writer,
 };
+use kalda_extensions::state::queue::{HELD_BY, PAUSES};
 use kalda_extensions::tables::{MODE, Mode};
 use kalda_model::WallMs;
 
 use crate::Image;
-use crate::Notes;
+use crate::{ConfigResource, Notes, ResourceType, TopicImage};
 
 /// No copier has so many parts of its own.
 const FIRST_UNSTATED_PART: usize = 1 << 20;
@@ -33,27 +35,59 @@ impl Image {
             })
     }
 
-    /// The holds that compaction obeys. A table holds all records of a partition until its writer has stated an offset.
+    /// Whether this share group has the settings of a queue.
+    #[must_use]
+    pub fn is_queue(&self, group: &str) -> bool {
+        self.configs
+            .value(&ConfigResource { kind: ResourceType::Group, name: group.into() }, PAUSES)
+            .is_some()
+    }
+
+    /// The queues that hold the records of a topic.
+    pub fn queues_of(&self, topic: &TopicImage) -> impl Iterator<Item = &str> + use<'_> {
+        let named =
+            self.configs.value(&ConfigResource::topic(&topic.name), HELD_BY).unwrap_or_default();
+        named.split(',').map(str::trim).filter(|group| self.is_queue(group))
+    }
+
+    /// The holds that count. A table or a queue holds all records of a partition until a broker has stated an offset.
     #[must_use]
     pub fn holds_at(&self, now_ms: WallMs) -> Vec<StoredHold> {
         let mut all = Vec::from_iter(self.holds().filter(|it| now_ms.0 < it.until_ms()));
-        for (topic, _) in self.topics_with(MODE).filter(|(_, mode)| Mode::parse(mode).is_some()) {
-            let (source, copier) = (self.source_of(topic), table_writer(topic.id));
-            let id = source.id.to_string();
-            let own = all.iter().filter(|it| it.principal.is_empty() && it.hold.copier == copier);
-            let first_part = own.clone().map(|it| it.hold.part + 1).max().unwrap_or(0);
-            let stated = own.filter_map(|it| it.hold.offsets.get(&id)).flat_map(|it| it.keys());
-            let stated = BTreeSet::from_iter(stated.copied());
+        for stored in &mut all {
+            let Some(queue) = stored.queue().map(str::to_owned) else { continue };
+            let topic = |id: &str| self.topics.by_id(id.parse().ok()?);
+            stored.hold.offsets.retain(|id, _| {
+                topic(id).is_some_and(|it| self.queues_of(it).any(|own| own == queue))
+            });
+        }
+        let tables = self.topics_with(MODE).filter(|(_, mode)| Mode::parse(mode).is_some());
+        let tables = tables.map(|(topic, _)| (self.source_of(topic), table_writer(topic.id)));
+        let queues = self.topics_with(HELD_BY).flat_map(|(topic, _)| {
+            self.queues_of(topic).map(move |queue| (topic, format!("{QUEUE_PREFIX}{queue}")))
+        });
+        let mut of_brokers = BTreeMap::<&str, Vec<&Hold>>::new();
+        for stored in all.iter().filter(|it| it.principal.is_empty()) {
+            of_brokers.entry(&stored.hold.copier).or_default().push(&stored.hold);
+        }
+        let mut implied = Vec::new();
+        for (source, copier) in tables.chain(queues) {
+            let (id, own) = (source.id.to_string(), of_brokers.get(&*copier).into_iter().flatten());
+            let first_part = own.clone().map(|it| it.part + 1).max().unwrap_or(0);
+            let stated = BTreeSet::from_iter(
+                own.filter_map(|it| it.offsets.get(&id)).flat_map(|it| it.keys().copied()),
+            );
             let unstated = source.partitions.keys().filter(|index| !stated.contains(index));
             let unstated = Vec::from_iter(unstated.map(|index| (*index, 0)));
             let parts = first_part.max(FIRST_UNSTATED_PART)..;
-            all.extend(parts.zip(unstated.chunks(PARTITIONS_MAX)).map(|(part, needed)| {
+            implied.extend(parts.zip(unstated.chunks(PARTITIONS_MAX)).map(|(part, needed)| {
                 let offsets = [(id.clone(), needed.iter().copied().collect())].into();
                 let hold =
                     Hold { copier: copier.clone(), part, duration_ms: DURATION_MS_MAX, offsets };
                 StoredHold { principal: String::new(), renewed_ms: now_ms.0, hold }
             }));
         }
+        all.append(&mut implied);
         all
     }
 }

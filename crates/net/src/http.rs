@@ -42,6 +42,8 @@ pub const BYTES_PER_SECOND_MIN: u64 = 128 * 1024;
 /// Servers close idle connections, and firewalls forget them.
 const IDLE_MAX: Duration = Duration::from_secs(15);
 const IDLE_CONNECTIONS_MAX: usize = 32;
+/// A body that nobody needs is read only to keep the connection.
+const UNUSED_BODY_WAIT: Duration = Duration::from_millis(200);
 /// The most memory that the length of a response reserves before its bytes arrive.
 const RESERVED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
@@ -112,8 +114,30 @@ impl<B: Body<Data = Bytes, Error: Into<AnyError>> + Send + 'static> Client<B> {
     pub async fn send(
         &self,
         net: &dyn Net,
-        mut request: Request<B>,
+        request: Request<B>,
     ) -> Result<Response<Bytes>, Failure> {
+        let (head, body) = self.send_within(net, request, Duration::MAX).await?.into_parts();
+        Ok(Response::from_parts(head, body.map_err(Failure::Exchange)?))
+    }
+
+    /// The same for a caller that needs only the status and the headers, whatever becomes of the body.
+    ///
+    /// # Errors
+    /// They do not arrive within the limits.
+    pub async fn send_for_head(
+        &self,
+        net: &dyn Net,
+        request: Request<B>,
+    ) -> Result<Response<()>, Failure> {
+        Ok(self.send_within(net, request, UNUSED_BODY_WAIT).await?.map(drop))
+    }
+
+    async fn send_within(
+        &self,
+        net: &dyn Net,
+        mut request: Request<B>,
+        body_wait: Duration,
+    ) -> Result<Response<io::Result<Bytes>>, Failure> {
         let origin = add_headers(&mut request).map_err(Failure::Invalid)?;
         let mut connection = match self.take_idle(&origin) {
             Some(connection) => connection,
@@ -127,15 +151,19 @@ impl<B: Body<Data = Bytes, Error: Into<AnyError>> + Send + 'static> Client<B> {
             }
         };
         address(&mut request, &origin, connection.forwarder.as_ref()).map_err(Failure::Invalid)?;
-        let response =
-            self.exchange(&mut connection.sender, request).await.map_err(Failure::Exchange)?;
+        let (head, body) = self
+            .exchange(&mut connection.sender, request)
+            .await
+            .map_err(Failure::Exchange)?
+            .into_parts();
+        let body = within(body_wait, read(body, self.limits)).await;
         connection.used = Instant::now();
         let mut idle = self.idle.lock();
         let idle = idle.entry(origin).or_default();
-        if idle.len() < IDLE_CONNECTIONS_MAX {
+        if body.is_ok() && idle.len() < IDLE_CONNECTIONS_MAX {
             idle.push(connection);
         }
-        Ok(response)
+        Ok(Response::from_parts(head, body))
     }
 
     fn take_idle(&self, origin: &str) -> Option<Connection<B>> {
@@ -177,15 +205,14 @@ impl<B: Body<Data = Bytes, Error: Into<AnyError>> + Send + 'static> Client<B> {
         &self,
         sender: &mut SendRequest<B>,
         request: Request<B>,
-    ) -> io::Result<Response<Bytes>> {
+    ) -> io::Result<Response<Incoming>> {
         let sending =
             Duration::from_secs(request.body().size_hint().lower() / BYTES_PER_SECOND_MIN);
         let response = within(self.limits.silence + sending, async {
             sender.ready().await.map_err(with_cause)?;
             sender.send_request(request).await.map_err(with_cause)
         });
-        let (head, body) = response.await?.into_parts();
-        Ok(Response::from_parts(head, read(body, self.limits).await?))
+        response.await
     }
 }
 

@@ -22,6 +22,7 @@ mod reduce;
 mod script;
 mod tables;
 mod topics;
+mod workers;
 mod world;
 mod writers;
 

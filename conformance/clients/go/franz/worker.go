@@ -22,6 +22,9 @@ func worker(bootstrap, topic string) error {
 		for record := range fetched.RecordsAll() {
 			job, _, _ := strings.Cut(string(record.Value), " ")
 			fmt.Fprintln(journal, job, time.Now().UnixMilli())
+			if strings.HasPrefix(job, "slow") {
+				time.Sleep(500 * time.Millisecond)
+			}
 			switch {
 			case job == "invalid":
 				record.Ack(kgo.AckReject)

@@ -19,7 +19,8 @@ public class Billing {
         try {
             String line = job + " " + System.currentTimeMillis() + "\n";
             Files.writeString(Path.of(System.getenv("JOURNAL")), line, StandardOpenOption.APPEND);
-        } catch (IOException error) {
+            if (job.startsWith("slow")) Thread.sleep(500);
+        } catch (IOException | InterruptedException error) {
             throw new IllegalStateException(error);
         }
         if (job.equals("invalid")) throw new InvalidOrder();

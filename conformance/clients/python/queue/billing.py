@@ -19,6 +19,8 @@ def charge(order: bytes) -> None:
     attempts[job] += 1
     with open(os.environ["JOURNAL"], "a") as journal:
         print(job, time.time_ns() // 1_000_000, file=journal)
+    if job.startswith("slow"):
+        time.sleep(0.5)
     if job == "invalid":
         raise InvalidOrder
     if job == "never" or (job == "third" and attempts[job] < 3):

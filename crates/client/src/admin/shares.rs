@@ -62,6 +62,8 @@ pub struct ShareOffset {
     pub start_offset: Option<i64>,
     /// The number of records that are not finished, if the broker knows it.
     pub lag: Option<i64>,
+    /// How many of them wait for a later time. Only Kalda says that.
+    pub not_due: i64,
     /// The leader epoch that the share coordinator knows.
     pub leader_epoch: i32,
 }
@@ -171,6 +173,7 @@ impl Admin {
                         ),
                         start_offset,
                         lag: known(found.lag),
+                        not_due: found.kalda_not_due,
                         leader_epoch: found.leader_epoch,
                     };
                     offsets.push((offset, found.kalda_progress));

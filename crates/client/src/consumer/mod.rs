@@ -41,7 +41,7 @@ pub use group::{
     GroupConsumer, Marker, OffsetStore, RebalanceListener, Rebalancing, StoreResult, Subscription,
 };
 pub use records::ConsumedRecord;
-pub use share::{Acknowledge, ShareConsumer, SharedRecord};
+pub use share::{Acknowledge, Job, Queues, Receipt, Settlement, ShareConsumer, SharedRecord};
 pub use stream::RecordStream;
 
 /// How long one poll waits while [`Consumer::next`] waits for a record.

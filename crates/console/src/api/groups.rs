@@ -112,6 +112,7 @@ pub(super) async fn failed(call: &Call<'_>, group: &str) -> Result<Value, Failur
             Ok(Err(error)) => Some(error.to_string()),
             Err(_) => Some("the brokers have not sent them in time".to_owned()),
         };
+    let reasons = shown.reasons(&call.admin().with_timeout(PATIENCE), group).await;
     let records = failed.marks().flat_map(each).take(FAILED_MAX).map(|(at, mark)| {
         let content = contents
             .remove(&(at.clone(), mark.first))
@@ -119,12 +120,18 @@ pub(super) async fn failed(call: &Call<'_>, group: &str) -> Result<Value, Failur
         json!({
             "topic": &*at.topic, "partition": at.partition, "offset": mark.first,
             "attempts": mark.deliveries, "failedAt": mark.at_ms, "content": content,
+            "reason": reasons.get(at).and_then(|all| all.reason(mark.first)),
         })
     });
     let (records, gaps) = (Vec::from_iter(records), std::mem::take(&mut failed.gaps));
     Ok(
         json!({ "count": failed.count() + failed.forgotten(), "records": records, "gaps": gaps, "whyUnread": why_unread }),
     )
+}
+
+/// `GET /api/queues`: all share groups with the counts of their jobs.
+pub(super) async fn queues(call: &Call<'_>) -> Result<Value, Failure> {
+    Ok(json!(queue::summaries(&call.admin().with_timeout(PATIENCE), Duration::ZERO).await?))
 }
 
 fn shortened(text: String) -> String {

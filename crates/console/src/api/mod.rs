@@ -142,6 +142,7 @@ async fn route(console: &Console, request: Request<Incoming>) -> Result<Response
         (Method::POST, ["plan"]) => operations::plan(&call).await,
         (Method::POST, ["apply"]) => operations::apply(&call).await,
         (Method::GET, ["access"]) => access::list(&call).await,
+        (Method::GET, ["queues"]) => groups::queues(&call).await,
         (Method::GET, ["groups"]) => groups::list(&call).await,
         (Method::GET, ["groups", group]) => groups::describe(&call, group).await,
         (Method::GET, ["groups", group, "failed"]) => groups::failed(&call, group).await,

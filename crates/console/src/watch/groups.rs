@@ -66,10 +66,12 @@ impl Remembered {
         };
         let text =
             format!("group {name} has members, but does not read the {records} records in {names}");
-        let stop = if group.is_shared { "stop them and " } else { "" };
-        let advice = format!(
-            "If the record at offset {offset} of {first} blocks the members, {stop}skip it:"
-        );
+        if group.is_shared {
+            let advice = "The queue may be paused, or its workers may hang. This shows which:";
+            return Some(found(text).advising(advice, &format!("queue describe {}", quoted(name))));
+        }
+        let advice =
+            format!("If the record at offset {offset} of {first} blocks the members, skip it:");
         let fix = format!(
             "group seek {} -t {}:{} --to {}",
             quoted(name),
@@ -222,6 +224,13 @@ mod tests {
             after(40, queue).unwrap().text,
             "group g has no members, and 40 records wait in t-0"
         );
+    }
+
+    #[test]
+    fn the_advice_for_a_queue_is_no_seek() {
+        let mut queue = group(1.0, &[(9, 60.0, Some(5))]);
+        queue.is_shared = true;
+        assert_eq!(after(40, |_| queue.clone()).unwrap().fix, "queue describe g");
     }
 
     #[test]

@@ -13,6 +13,7 @@ import { Identity } from "./pages/identity";
 import { Jobs } from "./pages/jobs";
 import { Login } from "./pages/login";
 import { Moves } from "./pages/moves";
+import { Queues } from "./pages/queues";
 import { Schemas } from "./pages/schemas";
 import { Settings } from "./pages/settings";
 import { Topic } from "./pages/topic";
@@ -27,6 +28,7 @@ const PAGES = [
   ["", "Cluster", "c", "M4 5h16v5H4zM4 14h16v5H4zM8 7.5h.01M8 16.5h.01"],
   ["topics", "Topics", "t", "M4 6h16M4 12h16M4 18h10"],
   ["groups", "Groups", "g", "M9 11a3 3 0 1 0 0-6 3 3 0 0 0 0 6ZM3 19c0-3 2.7-5 6-5s6 2 6 5M16 11a2.5 2.5 0 1 0 0-5M17 14c2.400 .5 4 2.200 4 5"],
+  ["queues", "Queues", "q", "M4 8h4v8H4zM10 8h4v8h-4zM17 12h4l-2-2M21 12l-2 2"],
   ["schemas", "Schemas", "h", "M9 4H7v6l-3 2 3 2v6h2M15 4h2v6l3 2-3 2v6h-2"],
   ["clients", "Clients", "l", "M4 5h16v11H4zM9 20h6M12 16v4"],
   ["moves", "Moves", "m", "M4 8h14l-3-3M20 16H6l3 3"],
@@ -42,6 +44,7 @@ function page({ parts, query }: Place) {
   if (!kind) return <Cluster />;
   if (kind === "topics") return name ? <Topic key={name} name={name} query={query} /> : <Topics />;
   if (kind === "groups") return name ? <Group key={name} name={name} /> : <Groups />;
+  if (kind === "queues") return <Queues />;
   if (kind === "schemas") return <Schemas query={query} />;
   if (kind === "clients") return <Clients />;
   if (kind === "moves") return <Moves />;

@@ -6,8 +6,10 @@
 //! - [`partition`]: the deliveries of one partition, at its leader.
 
 pub(crate) mod group;
+mod pace;
 pub mod partition;
 pub(crate) mod state;
+mod throttle;
 
 use bytes::Bytes;
 use kalda_extensions::state::queue::Marks;
@@ -19,10 +21,12 @@ pub use group::{
     BeginShareReset, DescribeShareGroup, ForgetShareTopics, ShareGroupTopics, ShareHeartbeat,
     ShareStateInitialized, ShareTopic, ShareTopics,
 };
+pub use pace::Pace;
 pub use state::{
-    DeleteShareState, Deliveries, InitializeShareState, ReadShareState, ReadShareSummary,
+    DeleteShareState, Deliveries, Due, InitializeShareState, ReadShareState, ReadShareSummary,
     ShareCoordinatorSettings, ShareKeyOf, ShareStateShard, StoredShareState, WriteShareState,
 };
+pub use throttle::{Leaders, Throttle};
 
 /// The stored delivery state of a record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -73,7 +73,7 @@ pub enum Call<'a> {
     Changes,
     /// Returns the deleted topics that can be brought back.
     Deleted,
-    /// Lists, retries or drops the failed records of a share group.
+    /// Counts, lists, retries, drops or cancels the jobs of a share group.
     Queue(queue::Query),
     /// Returns the partitions in which the members of a group have not followed a seek yet.
     Seek(&'a str),
@@ -227,6 +227,7 @@ impl<'a> Call<'a> {
             Self::Table(topic) => Right::DescribeTopic(topic),
             Self::Usage(Some(topic)) => Right::DescribeTopic(topic),
             Self::Usage(None) | Self::Deleted => Right::OfEachItem,
+            Self::Queue(queue::Query { step: queue::Step::Reload, .. }) => Right::ClusterAction,
             // The handler also checks the topic, and `Read` on both for a change.
             Self::Queue(query) => Right::DescribeGroup(&query.group),
             Self::Seek(group) | Self::HiddenTopics(group) => Right::DescribeGroup(group),

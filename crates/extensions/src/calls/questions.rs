@@ -63,7 +63,6 @@ questions! {
     hidden_topics(group: &str) -> usize = format!("{}{group}", groups::HIDDEN_PREFIX);
     erase(topic: &str, query: &erase::Query) -> erase::Reply = query.text(topic);
     losses(query: &losses::Query) -> losses::Reply = query.text();
-    queue(query: &queue::Query) -> queue::Reply = query.text();
     store(query: &store::Query) -> store::Reply = query.text();
 
     hold(hold: Hold) -> bool = copies::Query::Hold(hold).text();
@@ -90,4 +89,10 @@ questions! {
 #[must_use]
 pub fn deleted(selection: &deleted::Selection) -> Question<deleted::Report> {
     Question { selection: deleted::text(selection), ..Question::new(deleted::QUERY) }
+}
+
+/// A step of a share partition. The step decides the type of the result.
+#[must_use]
+pub fn queue<T>(query: &queue::Query) -> Question<queue::Reply<T>> {
+    Question::new(query.text())
 }

@@ -48,7 +48,16 @@ pub fn table_writer(topic: TopicId) -> String {
     format!("table-{topic}")
 }
 
+/// The beginning of the name under which brokers hold the jobs of a queue. Retention obeys these holds too.
+pub const QUEUE_PREFIX: &str = "queue-";
+
 impl StoredHold {
+    /// The queue for which a broker has stated this hold.
+    #[must_use]
+    pub fn queue(&self) -> Option<&str> {
+        self.hold.copier.strip_prefix(QUEUE_PREFIX).filter(|_| self.principal.is_empty())
+    }
+
     /// `None` for another note.
     #[must_use]
     pub fn parse(name: &str, text: &str) -> Option<Self> {

@@ -2,16 +2,42 @@
 //! See `docs/decisions/0063-a-queue-marks-its-records.md`.
 
 mod marks;
+mod outcomes;
 
 use kalda_records::varint;
 use serde::{Deserialize, Serialize};
 
 pub use marks::{Fate, Mark, Marks};
+pub use outcomes::{Outcomes, reason};
 
-/// The group setting for [`Pauses`].
+/// The group setting for [`Pauses`]. A share group that has it is a queue.
 pub const PAUSES: &str = "kalda.share.retry.pauses";
 /// The group setting that allows one unfinished record of each key.
 pub const ORDER_BY_KEY: &str = "kalda.share.order.by.key";
+
+/// The group setting that stops all deliveries.
+pub const PAUSED: &str = "kalda.share.paused";
+
+/// The group setting with the most jobs per second, for all workers together.
+pub const RATE: &str = "kalda.share.jobs.per.second";
+
+/// Kafka's group setting for the time that a worker has for a job.
+pub const LOCK: &str = "share.record.lock.duration.ms";
+
+/// Kafka's group setting for the number of attempts.
+pub const ATTEMPTS: &str = "share.delivery.count.limit";
+
+/// The topic setting with the queues whose jobs retention and compaction must spare.
+pub const HELD_BY: &str = "held.by.queues";
+
+/// The highest values that a queue may choose, whatever the limits of the brokers are.
+pub const LIMITS: [(&str, i32); 2] = [(LOCK, 12 * 3_600_000), (ATTEMPTS, 25)];
+
+/// How long a topic keeps a failed job for its queue.
+pub const FAILED_HELD_MS: i64 = 14 * 86_400_000;
+
+/// The longest delay that a worker can choose when it releases a job.
+pub const DELAY_MS_MAX: i64 = 24 * 86_400_000;
 
 /// Kafka allows no more deliveries.
 const PAUSES_MAX: usize = 24;

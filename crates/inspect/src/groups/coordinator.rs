@@ -129,8 +129,10 @@ impl Coordinated {
             self.add_members(String::new(), members.collect());
         }
         for start in admin.list_share_group_starts(self.group.id()).await? {
-            *self.mark(&start.partition) =
-                Mark { offset: start.start_offset, unfinished: start.lag };
+            *self.mark(&start.partition) = Mark {
+                offset: start.start_offset,
+                unfinished: start.lag.map(|lag| lag - start.not_due),
+            };
         }
         Ok(())
     }

@@ -2,11 +2,12 @@
 //! schema into JSON and back, and keeps the schemas that it has used.
 
 pub mod copy;
+mod own;
 mod source;
 mod writer;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,6 +45,8 @@ struct Cache {
     readers: BTreeMap<Use, Result<Arc<Schema>, (Instant, SchemaError)>>,
     /// By their request, with its time.
     writers: BTreeMap<String, (Writer, Instant)>,
+    /// The readers that are known to belong to their topics.
+    own: BTreeSet<Use>,
     text_bytes: usize,
 }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kalda_metadata::Image;
 use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs, Offset};
 use kalda_protocol::ErrorCode;
+use kalda_records::{BATCH_OVERHEAD, BatchHeader};
 use kalda_replication::{Reader, ReplicaFetch};
 use kalda_storage::{LogSlice, ReadError, ReadOptions, StorageError, Uncached, only_cached};
 
@@ -266,6 +267,19 @@ impl HostedPartition {
             }
         }
         true
+    }
+
+    /// The timestamp of the batch at `offset`, or of the first one on this disk. The log counts up to `end`.
+    pub fn timestamp_at(&self, offset: Offset, end: Offset) -> Option<i64> {
+        let one = ReadOptions { max_bytes: 0, upper: end, min_one_batch: true };
+        let slice = self
+            .with_log(|log, _| log.read(offset.max(log.local_start_offset()), one))
+            .ok()?
+            .ok()??;
+        let mut header = [0; BATCH_OVERHEAD];
+        slice.file.read_exact_at(&mut header, slice.position).ok()?;
+        let header = BatchHeader::peek(&header).ok()?;
+        Some(header.append_time().unwrap_or(header.base_timestamp))
     }
 
     /// Whether a consumer without a fetch session waits for records.

@@ -74,4 +74,8 @@ pub struct DescribeShareGroupOffsetsResponsePartition {
     /// The finished, waiting and failed records, for a copy of the group.
     #[tag(10001)]
     pub kalda_progress: bytes::Bytes,
+    /// The part of the lag whose time has not come.
+    #[tag(10002)]
+    #[ignorable]
+    pub kalda_not_due: i64,
 }

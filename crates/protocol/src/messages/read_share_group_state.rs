@@ -56,6 +56,9 @@ pub struct PartitionResult {
     /// If records wait: all batches, in which those count as finished. `state_batches` may then lack the later ones.
     #[tag(10001)]
     pub kalda_batches: Vec<StateBatch>,
+    /// Why records have failed.
+    #[tag(10002)]
+    pub kalda_outcomes: bytes::Bytes,
 }
 
 /// One of [`PartitionResult::state_batches`].

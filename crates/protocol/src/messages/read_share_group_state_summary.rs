@@ -61,4 +61,13 @@ pub struct PartitionResult {
     /// The offset of the first of them, if there is one.
     #[tag(10001)]
     pub kalda_first_failed: i64,
+    /// The number of unfinished records whose time has not come.
+    #[tag(10002)]
+    pub kalda_not_due: i64,
+    /// The first offset that is neither finished nor one of these.
+    #[tag(10003)]
+    pub kalda_first_due: i64,
+    /// The first offset that is unfinished, or has failed recently.
+    #[tag(10004)]
+    pub kalda_needed_from: i64,
 }

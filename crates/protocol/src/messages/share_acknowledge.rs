@@ -16,6 +16,16 @@ pub struct ShareAcknowledgeRequest {
     #[versions(2..)]
     pub is_renew_ack: bool,
     pub topics: Vec<AcknowledgeTopic>,
+    /// The `kalda_holder` of a ShareFetch response, in place of a member and a session.
+    #[tag(10000)]
+    pub kalda_holder: i32,
+    /// How long released records wait, in place of the group's pause.
+    #[tag(10001)]
+    #[default(-1)]
+    pub kalda_delay_ms: i64,
+    /// Why the records are released or rejected.
+    #[tag(10002)]
+    pub kalda_reason: String,
 }
 
 /// One of [`ShareAcknowledgeRequest::topics`].

@@ -7,6 +7,13 @@ use kalda_model::Uuid;
 
 use crate::Message;
 
+/// A [`ShareFetchRequest::kalda_step`]: locks records for a new holder.
+pub const TAKE: i8 = 1;
+
+/// A [`ShareFetchRequest::kalda_step`]: waits until there is a record to take. Then the response has an entry for its
+/// partition.
+pub const WATCH: i8 = 2;
+
 /// The partitions to read and the acknowledgements.
 #[derive(Clone, Debug, PartialEq, Message)]
 #[message(key = 78, versions = 1..=2, flexible = 0.., response = ShareFetchResponse)]
@@ -28,6 +35,9 @@ pub struct ShareFetchRequest {
     pub is_renew_ack: bool,
     pub topics: Vec<FetchTopic>,
     pub forgotten_topics_data: Vec<ForgottenTopic>,
+    /// [`TAKE`] or [`WATCH`] for a request without a member and a session, which names all its partitions.
+    #[tag(10000)]
+    pub kalda_step: i8,
 }
 
 /// One of [`ShareFetchRequest::topics`].
@@ -69,6 +79,9 @@ pub struct ShareFetchResponse {
     pub acquisition_lock_timeout_ms: i32,
     pub responses: Vec<ShareFetchableTopicResponse>,
     pub node_endpoints: Vec<NodeEndpoint>,
+    /// After [`TAKE`]: who has the records. They stay locked when the connection closes.
+    #[tag(10000)]
+    pub kalda_holder: i32,
 }
 
 /// One of [`ShareFetchResponse::responses`].

@@ -35,6 +35,9 @@ pub struct PartitionData {
     /// Changes of the failed records and of those that wait for an attempt.
     #[tag(10000)]
     pub kalda_marks: bytes::Bytes,
+    /// Why records have failed.
+    #[tag(10001)]
+    pub kalda_outcomes: bytes::Bytes,
 }
 
 /// One of [`PartitionData::state_batches`].

@@ -52,7 +52,7 @@ impl Coordinators {
             groups: GroupCoordinator::default(),
             transactions: TransactionCoordinator::default(),
             shares: ShareCoordinator::default(),
-            share_groups: Shares::new(&node.config.settings),
+            share_groups: Shares::new(&node.config.settings, &*node.rng),
             memory: StateMemory::new(node.config.settings.memory),
             producer_ids: ProducerIds::default(),
             ended: Ended::default(),

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kalda_env::{Ended, Next, Worker};
+use kalda_model::Offset;
 use kalda_model::{MonotonicMs, WallMs};
 use kalda_partitions::hosted::{HostedPartition, retention_end};
 use kalda_partitions::{Claim, DataDirectory};
@@ -292,13 +293,17 @@ fn clean(replicas: &Arc<Replicas>) {
         if replicas.node.is_stopping() {
             return;
         }
+        let held = replicas.retention.spares_from(&replicas.node, &partition);
         let cleaned = partition.try_log(|log, state| {
             log.roll_if_needed(now_ms)?;
             if !log.config().cleanup_policy.delete && log.config().tiering.is_none() {
                 // Compacted logs remove only the segments that DeleteRecords has made obsolete.
                 return Ok(Vec::new());
             }
-            log.retain(now_ms, retention_end(log, state))
+            // The local copy of a tiered segment may go, because the queue can read the other one.
+            let is_tiered = log.config().tiering.is_some_and(|it| it.is_copying);
+            let held = if is_tiered { Offset(i64::MAX) } else { held.max(log.log_start_offset()) };
+            log.retain(now_ms, retention_end(log, state).min(held))
         });
         // Deleted partitions and those of failed directories are left out.
         let Ok(gone) = cleaned else { continue };

@@ -77,6 +77,7 @@ pub(crate) struct Replicas {
     pub(crate) producer_state: ProducerState,
     pub(crate) producer_budget: Arc<ProducerBudget>,
     pub(crate) housekeeper: Housekeeper,
+    retention: holds::Retention,
     pub(crate) space: Space,
     /// `None` without `remote.log.storage.system.enable`.
     pub(crate) tier: Option<Arc<Tier>>,
@@ -106,6 +107,7 @@ impl Replicas {
             producer_state: ProducerState::default(),
             producer_budget: ProducerBudget::new(producer_state::bytes_max(node)),
             housekeeper: Housekeeper::default(),
+            retention: holds::Retention::default(),
             space: Space::default(),
             tier: Tier::new(cluster),
             node: Arc::clone(node),

@@ -9,21 +9,27 @@ use kalda_metadata::{ConfigResource, Image, TopicImage};
 
 use crate::node::Node;
 
-/// One job for each copier and compacted topic. `since_ms` is the time of the copier's last report.
+/// One job for each copier and compacted topic, and for each queue and topic. `since_ms` is the time of the copier's last report.
 pub(crate) fn jobs(node: &Node, image: &Image) -> Vec<JobStatus> {
     let mut held = BTreeMap::<_, (usize, i64)>::new();
-    for StoredHold { renewed_ms, hold, .. } in image.holds_at(node.clock.wall_ms()) {
+    for stored in image.holds_at(node.clock.wall_ms()) {
+        let (StoredHold { renewed_ms, hold, .. }, is_queue) = (&stored, stored.queue().is_some());
         for (id, offsets) in &hold.offsets {
             let topic = id.parse().ok().and_then(|id| image.topics.by_id(id));
             let count = offsets.range(0..).filter(|(_, offset)| **offset != RELEASED).count();
-            if let Some(topic) = topic.filter(|it| count > 0 && is_compacted(node, image, it)) {
-                let key = (hold.copier.clone(), topic.name.to_string());
-                held.entry(key).or_insert((0, renewed_ms)).0 += count;
+            if let Some(topic) =
+                topic.filter(|it| count > 0 && (is_queue || is_compacted(node, image, it)))
+            {
+                let key = (hold.copier.clone(), topic.name.to_string(), is_queue);
+                held.entry(key).or_insert((0, *renewed_ms)).0 += count;
             }
         }
     }
-    let job = |((copier, topic), (partitions, renewed_ms))| {
-        let detail = format!("the compaction of {partitions} partition(s) waits for this copier");
+    let job = |((copier, topic, is_queue), (partitions, renewed_ms))| {
+        let detail = match is_queue {
+            true => "retention and compaction spare the jobs of this queue".to_owned(),
+            false => format!("the compaction of {partitions} partition(s) waits for this copier"),
+        };
         JobStatus {
             topic: Some(topic),
             id: copier,
@@ -35,11 +41,12 @@ pub(crate) fn jobs(node: &Node, image: &Image) -> Vec<JobStatus> {
 }
 
 /// The notes that replace the holds of a copier. They are not removed, because a table without one holds everything.
+/// The hold of a queue ends only with the setting of its topic.
 pub(super) fn released(node: &Node, copier: &str) -> Vec<StoredHold> {
     let (image, now_ms) = (node.image(), node.clock.wall_ms());
     let mut holds = image.holds_at(now_ms);
     holds.extend(image.holds().filter(|stored| stored.until_ms() <= now_ms.0));
-    holds.retain(|stored| stored.hold.copier == copier);
+    holds.retain(|stored| stored.hold.copier == copier && stored.queue().is_none());
     let offsets = holds.iter_mut().flat_map(|stored| stored.hold.offsets.values_mut());
     offsets.flat_map(BTreeMap::values_mut).for_each(|offset| *offset = RELEASED);
     holds

@@ -473,6 +473,11 @@ fn serve_clients(
         );
         spawn_essential(
             broker,
+            "the holds of queues",
+            shares::holds::run(Arc::clone(&broker.coordinators)),
+        );
+        spawn_essential(
+            broker,
             "the transactions",
             transactions::run(Arc::clone(&broker.coordinators)),
         );

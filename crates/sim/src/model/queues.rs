@@ -8,9 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kalda_client::admin::{ConfigResource, ResourceType};
-use kalda_client::consumer::Acknowledge;
-use kalda_client::{Error, ErrorCode};
-use kalda_extensions::state::queue::{ORDER_BY_KEY, PAUSES};
+use kalda_client::{Acknowledge, ConsumedRecord, Error, ErrorCode};
+use kalda_extensions::state::queue::{LOCK, ORDER_BY_KEY, PAUSES};
 use kalda_inspect::queue::{self, Step as Call};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -21,9 +20,12 @@ use super::promises::{Id, Progress, QUEUE, Seen};
 use super::readers::POLL;
 use super::script::Step;
 use super::topics::set;
+use super::workers::Worker;
 use super::{Checked, broken};
 
 const PAUSE: Duration = Duration::from_millis(600);
+/// What a slow worker needs for a fetch. Faults then meet its locks.
+const SLOW: Duration = Duration::from_millis(150);
 /// A new leader compares two clocks, which are not read at the same time.
 const JITTER: Duration = Duration::from_millis(25);
 
@@ -47,6 +49,7 @@ impl Player {
             ("share.auto.offset.reset", Some("earliest")),
             ("share.isolation.level", Some("read_committed")),
             ("share.delivery.count.limit", Some("10")),
+            (LOCK, Some("5000")),
             (PAUSES, Some(&*pause)),
             (ORDER_BY_KEY, Some(&*is_ordered)),
         ];
@@ -78,11 +81,12 @@ impl Player {
     async fn work(&self, name: &str, worked: &RefCell<Worked>) -> Result<Checked, Error> {
         self.failed(name, &Call::Retry(vec![(0, i64::MAX)])).await?;
         let own = [("group.id", QUEUE), ("share.acknowledgement.mode", "explicit")];
-        let mut consumer = self.client(&own).share_consumer([name])?;
+        let turn = self.world.seed + self.steps.get() as u64;
+        let mut worker = Worker::new(self.client(&own), name, turn.is_multiple_of(2))?;
         // Records that were accepted before would come by then.
         let quiet_until = Instant::now() + Duration::from_secs(1);
         loop {
-            let polled = consumer.poll(POLL).await?;
+            let polled = worker.take().await?;
             if polled.is_empty() && Instant::now() >= quiet_until {
                 let (failed, unread) =
                     (self.failed(name, &Call::List).await?, self.unread_records(QUEUE, name));
@@ -90,17 +94,18 @@ impl Player {
                     .iter()
                     .all(|(_, record)| record.place.is_some_and(|place| failed.contains(&place)))
                 {
-                    let _is_committed = timeout(POLL * 5, consumer.close()).await;
+                    let _is_committed = timeout(POLL * 5, worker.close()).await;
                     return Ok(Ok(()));
                 }
             }
-            let out = Vec::from_iter(polled.iter().map(|shared| seen(&shared.record)));
-            let (mut accepted, mut released) = (Vec::new(), Vec::new());
+            let out =
+                Vec::from_iter(polled.iter().map(|(record, _): &(ConsumedRecord, _)| seen(record)));
+            let (mut accepted, mut released, mut verdicts) = (Vec::new(), Vec::new(), Vec::new());
             if let Err(violation) = self.on_out(name, &out, &mut worked.borrow_mut()) {
                 return Ok(Err(violation));
             }
-            for (shared, one) in polled.iter().zip(out) {
-                let verdict = if shared.delivery_count == 1 && one.id.is_multiple_of(4) {
+            for ((record, attempt), one) in polled.into_iter().zip(out) {
+                let verdict = if attempt == 1 && one.id.is_multiple_of(4) {
                     released.push(one.id);
                     Acknowledge::Release
                 } else if (one.id + self.steps.get() as u64).is_multiple_of(5) {
@@ -110,13 +115,16 @@ impl Player {
                     accepted.push(one);
                     Acknowledge::Accept
                 };
-                consumer.acknowledge(&shared.record, verdict)?;
+                verdicts.push((record, verdict));
             }
             if let Err(violation) = self.on_delivered((QUEUE, name), &accepted, Progress::Unsure) {
                 return Ok(Err(violation));
             }
+            if turn.is_multiple_of(3) && !verdicts.is_empty() {
+                sleep(SLOW).await;
+            }
             let due = Instant::now() + PAUSE - JITTER;
-            consumer.commit().await?;
+            worker.settle(&verdicts).await?;
             worked.borrow_mut().paused.extend(released.into_iter().map(|id| (id, due)));
             self.on_delivered((QUEUE, name), &accepted, Progress::Committed)
                 .expect("they were checked");

@@ -88,6 +88,15 @@ impl Membership {
     }
 }
 
+/// Joins a group and leaves it at once. The group then has a state for each partition of these topics.
+pub(super) async fn visit(cluster: &Arc<Cluster>, group: &str, topics: Vec<String>) -> Result<()> {
+    let member_id = Uuid::from_bytes(random_uuid_bytes(&*cluster.environment().rng)).to_string();
+    let (cluster, state) = (Arc::clone(cluster), watch::Sender::default());
+    let task = Task { cluster, group: group.to_owned(), member_id, topics, state };
+    task.beat(JOIN).await?;
+    task.beat(LEAVE).await.map(drop)
+}
+
 struct Task {
     cluster: Arc<Cluster>,
     group: String,

@@ -7,6 +7,7 @@
 mod acquired;
 mod leaders;
 mod membership;
+mod queue;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -27,6 +28,8 @@ use super::ConsumedRecord;
 use crate::cluster::Cluster;
 use crate::config::{ConsumerConfig, ShareConfig};
 use crate::{Error, Result, metrics};
+pub use queue::{Job, Queues, Receipt, Settlement};
+
 use acquired::{Acks, Acquired};
 use leaders::Leaders;
 use membership::Membership;

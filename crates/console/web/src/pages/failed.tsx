@@ -10,6 +10,7 @@ interface FailedRecord {
   offset: number;
   attempts: number;
   failedAt: number;
+  reason: string | null;
   /** The beginnings of the key and the value. Null if the record was not read. */
   content: { key: string | null; value: string | null } | null;
 }
@@ -21,12 +22,8 @@ interface FailedRecords {
   whyUnread: string | null;
 }
 
-/** The records that a share group has given up on. */
-export function Failed({ group, mayChange }: { group: string; mayChange: boolean }) {
-  const { data, error, reload } = useData<FailedRecords>(path("groups", group, "failed"));
-  const command = useCommand();
-  const { allowsChanges } = useSession();
-  const settle = (verb: "Retry" | "Drop") => (
+export function settle(verb: "Retry" | "Drop", group: string, onDone: () => void) {
+  return (
     <Action
       title={`${verb} the failed records`}
       label={verb}
@@ -34,7 +31,7 @@ export function Failed({ group, mayChange }: { group: string; mayChange: boolean
       isDangerous={verb === "Drop"}
       isPlannedAtOnce
       operation={() => ({ kind: "settleFailed", group, isRetry: verb === "Retry" })}
-      onDone={reload}
+      onDone={onDone}
       command={() =>
         verb === "Retry" ? `queue retry ${quoted(group)}` : `queue drop ${quoted(group)}`
       }
@@ -42,10 +39,17 @@ export function Failed({ group, mayChange }: { group: string; mayChange: boolean
       {() => verb === "Retry" && <p>No other group gets them again.</p>}
     </Action>
   );
+}
+
+/** The records that a share group has given up on. */
+export function Failed({ group, mayChange }: { group: string; mayChange: boolean }) {
+  const { data, error, reload } = useData<FailedRecords>(path("groups", group, "failed"));
+  const command = useCommand();
+  const { allowsChanges } = useSession();
   if (!data) return error ? <Waiting error={error} /> : null;
   if (!data.count && !data.gaps.length) return null;
   return (
-    <Card title="Failed records" extra={allowsChanges && mayChange && <span class="actions">{[settle("Retry"), settle("Drop")]}</span>}>
+    <Card title="Failed records" extra={allowsChanges && mayChange && <span class="actions">{[settle("Retry", group, reload), settle("Drop", group, reload)]}</span>}>
       {data.gaps.length > 0 && <Problem>The list is incomplete: {data.gaps.join("; ")}.</Problem>}
       {data.whyUnread && <Problem>Keys and values are missing: {data.whyUnread}</Problem>}
       {data.count > data.records.length && (
@@ -71,6 +75,7 @@ export function Failed({ group, mayChange }: { group: string; mayChange: boolean
           },
           { name: "Attempts", right: true, wide: true, cell: (record) => record.attempts },
           { name: "Failed", wide: true, sort: (record) => record.failedAt, cell: (record) => time(record.failedAt) },
+          { name: "Reason", cell: (record) => record.reason ?? "–" },
           { name: "Key", value: (record) => record.content?.key ?? null, cell: (record) => <Content text={record.content?.key} /> },
           {
             name: "Value",

@@ -1,8 +1,10 @@
 //! Members acknowledge records.
 
+use kalda_extensions::state::queue::{DELAY_MS_MAX, reason};
 use kalda_model::{MonotonicMs, Offset};
 use kalda_protocol::ErrorCode;
 
+use super::blame::Loss;
 use super::runs::{Settled, State};
 use super::{Member, SharePartition, ShareSettings, WriteId, after_attempt, rejected};
 
@@ -15,6 +17,19 @@ pub struct Acknowledgement<'a> {
     pub last: Offset,
     /// The type for all of them, or one for each.
     pub types: &'a [i8],
+}
+
+/// What a request says beside its acknowledgements.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Manner<'a> {
+    /// Whether the member stops. Clients then release the records that they have fetched ahead.
+    pub is_closing: bool,
+    /// Whether it is an error that the group has passed a record.
+    pub is_strict: bool,
+    /// How long released records wait, in place of the group's pause.
+    pub delay_ms: Option<i64>,
+    /// Why the records are released or rejected.
+    pub reason: Option<&'a str>,
 }
 
 /// What to do after an acknowledgement.
@@ -65,7 +80,27 @@ impl SharePartition {
         settings: &ShareSettings,
         now_ms: MonotonicMs,
     ) -> Result<Acknowledged, ErrorCode> {
+        self.acknowledge_in(Manner::default(), member, batches, settings, now_ms)
+    }
+
+    /// The same in another manner.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn acknowledge_in(
+        &mut self,
+        manner: Manner<'_>,
+        member: Member,
+        batches: &[Acknowledgement<'_>],
+        settings: &ShareSettings,
+        now_ms: MonotonicMs,
+    ) -> Result<Acknowledged, ErrorCode> {
         self.expire(settings, now_ms);
+        if manner.is_strict
+            && batches.iter().any(|batch| batch.first < self.start || batch.last >= self.end)
+        {
+            return Err(ErrorCode::InvalidRecordState);
+        }
         let spans = self.spans(batches)?;
         for (first, last, _) in &spans {
             let is_held =
@@ -84,7 +119,17 @@ impl SharePartition {
                 });
                 continue;
             }
-            self.runs.update(first, last, |_, run| {
+            if kind == Kind::Release && manner.is_closing && settings.is_queue {
+                for (first, run) in Vec::from_iter(self.runs.within(first, last)) {
+                    self.excuse(first, run, Loss::Returned);
+                }
+            }
+            let why = manner.reason.unwrap_or(if kind == Kind::Reject {
+                reason::REJECTED
+            } else {
+                reason::RELEASED
+            });
+            self.runs.update(first, last, |first, run| {
                 let State::Acquired { until_ms, .. } = run.state else { return };
                 let to = match kind {
                     Kind::Accept => Settled::Accepted,
@@ -92,8 +137,22 @@ impl SharePartition {
                     Kind::Reject => rejected(settings),
                     Kind::Gap | Kind::Renew => Settled::Archived,
                 };
-                run.state = State::Settling { member, until_ms, to, write };
+                if to == Settled::Failed {
+                    self.outcomes.set(first.0, run.last.0, why);
+                }
+                let is_delayed = to == Settled::Available && manner.delay_ms.is_some();
+                run.state = if is_delayed {
+                    State::Available
+                } else {
+                    State::Settling { member, until_ms, to, write }
+                };
             });
+            if let (Kind::Release, Some(delay_ms)) = (kind, manner.delay_ms) {
+                let delay_ms = delay_ms.clamp(0, DELAY_MS_MAX);
+                self.pause(first, last, |_| Some(now_ms + delay_ms));
+                let until_ms = &mut self.outcomes.delayed_until_ms;
+                *until_ms = (now_ms.0 + self.wall_offset_ms + delay_ms).max(*until_ms);
+            }
             self.unwritten.push((first, last));
             acknowledged = Acknowledged::After(write);
         }

@@ -1,12 +1,14 @@
 //! Members get records.
 
+use kalda_extensions::state::queue::Fate;
 use kalda_model::{MonotonicMs, Offset};
 
+use super::blame::SUSPECT_FROM;
 use super::runs::{FetchId, Run, State};
-use super::{Member, SharePartition, ShareSettings};
+use super::{Member, SharePartition, ShareSettings, rejected};
 
 /// The most runs in the window. The stored state must fit into one record.
-const RUNS_MAX: usize = 24_000;
+pub(super) const RUNS_MAX: usize = 24_000;
 /// The most ranges of parked records. Their marks take about 12 MB.
 const PARKED_MAX: usize = 2_000_000;
 
@@ -31,6 +33,8 @@ pub struct Fetched<'a> {
     pub batches: &'a [FetchedBatch],
     /// Records that may not be delivered yet, in order, each with its time.
     pub delayed: &'a [(Offset, MonotonicMs)],
+    /// Records with a time that cannot be read, in order, each with the reason for its failure.
+    pub unreadable: &'a [(Offset, &'static str)],
     /// If the group orders by key: the records that have one, in order, each with its hash. Those before
     /// [`SharePartition::keys_known_end`] may be missing.
     pub keys: &'a [(Offset, u64)],
@@ -57,6 +61,7 @@ pub struct Acquisition {
     left: i64,
     /// The records that the member gets alone are in `ranges`.
     is_over: bool,
+    is_alone: bool,
     /// The same for all reads. The partition assigns it.
     fetch: Option<FetchId>,
     ranges: Vec<Acquired>,
@@ -66,13 +71,26 @@ impl Acquisition {
     /// Begins without records.
     #[must_use]
     pub fn new(wanted: Wanted) -> Self {
-        Self { wanted, left: wanted.records_max, is_over: false, fetch: None, ranges: Vec::new() }
+        Self {
+            wanted,
+            left: wanted.records_max,
+            is_over: false,
+            is_alone: false,
+            fetch: None,
+            ranges: Vec::new(),
+        }
     }
 
     /// Whether the member gets no more records.
     #[must_use]
     pub fn is_over(&self) -> bool {
         self.is_over || self.left <= 0
+    }
+
+    /// Whether the member has got a record that must have no others beside it.
+    #[must_use]
+    pub fn is_alone(&self) -> bool {
+        self.is_alone
     }
 
     /// How many more records the member wants.
@@ -159,6 +177,7 @@ impl SharePartition {
                 if settings.is_ordered {
                     last = self.note_keys(next, last, fetched.keys);
                 }
+                self.fail_unreadable(next, last, fetched.unreadable, settings);
                 self.delay(next, last, fetched.delayed, now_ms);
                 if settings.is_ordered {
                     let wanted =
@@ -173,6 +192,7 @@ impl SharePartition {
             }
             next = batch.last.plus(1);
         }
+        self.is_unread &= self.unwritten.is_empty();
         if !acquisition.ranges.is_empty() {
             self.is_unread = false;
             let next_ms = self.next_deadline_ms.map_or(until_ms, |at_ms| at_ms.min(until_ms));
@@ -205,7 +225,7 @@ impl SharePartition {
             let size = if wanted.is_strict { size.min(acquisition.left) } else { size };
             let last = first.plus(size - 1);
             let deliveries = run.deliveries.saturating_add(1);
-            let locked = Run { last, state, deliveries, fetch };
+            let locked = Run { last, state, deliveries, fetch, is_first: false, ..run };
             if first >= self.end {
                 self.add(locked);
             } else {
@@ -215,7 +235,7 @@ impl SharePartition {
             starts_range = false;
             acquisition.left -= size;
             if is_alone {
-                acquisition.is_over = true;
+                (acquisition.is_over, acquisition.is_alone) = (true, true);
                 return;
             }
         }
@@ -257,6 +277,31 @@ impl SharePartition {
         }
     }
 
+    /// Fails the records of a batch whose time cannot be read. One that an operator has retried is delivered at once.
+    fn fail_unreadable(
+        &mut self,
+        first: Offset,
+        last: Offset,
+        unreadable: &[(Offset, &str)],
+        settings: &ShareSettings,
+    ) {
+        for &(offset, why) in
+            unreadable.iter().filter(|(offset, _)| (first..=last).contains(offset))
+        {
+            let is_retried = self.marks.within(Fate::Waiting, offset.0, offset.0).next().is_some();
+            let is_new = self.runs.within(offset, offset).all(|(_, run)| run.deliveries == 0);
+            if self.state_of(offset) == State::Available && is_new && !is_retried {
+                self.add_until(offset, State::Available, 0);
+                self.runs.update(offset, offset, |_, run| run.state = rejected(settings).state());
+                self.has_archiving |= settings.has_dead_letters;
+                if !settings.has_dead_letters {
+                    self.outcomes.set(offset.0, offset.0, why);
+                }
+                self.unwritten.push((offset, offset));
+            }
+        }
+    }
+
     /// Marks offsets without records for the group as done.
     fn hide(&mut self, first: Offset, last: Offset) {
         if first > last {
@@ -279,9 +324,12 @@ impl SharePartition {
 /// How many records of a run are delivered together, and whether only they are.
 ///
 /// A record that crashes its consumers costs its neighbours their attempts. So after half of the
-/// attempts a run is halved each time, and the last attempt is for one record alone.
+/// attempts a run is halved each time, and the last attempt is for one record alone. A queue has [its own rule](super::blame).
 fn portion(first: Offset, run: &Run, settings: &ShareSettings) -> (i64, bool) {
     let len = run.last.0 - first.0 + 1;
+    if settings.is_queue {
+        return if run.excuses >= SUSPECT_FROM { (1, true) } else { (len, false) };
+    }
     let limit = settings.deliveries_max;
     let careful_from = ((limit + 1) / 2).max(2);
     if run.deliveries < careful_from || limit <= 2 {

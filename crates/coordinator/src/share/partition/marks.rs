@@ -1,7 +1,7 @@
 //! Keeps the marks of failed and waiting records, and retries failed ones.
 //! See `docs/decisions/0063-a-queue-marks-its-records.md`.
 
-use kalda_extensions::state::queue::{Fate, Mark, Marks};
+use kalda_extensions::state::queue::{DELAY_MS_MAX, Fate, Mark, Marks, Outcomes, reason};
 use kalda_model::{MonotonicMs, Offset, WallMs};
 
 use super::runs::{Settled, State};
@@ -11,6 +11,9 @@ use super::{SharePartition, ShareSettings, WriteId};
 const FAILED_MAX: usize = 10_000;
 /// Two clocks are never read at the same time. Marks join only if their times are equal.
 const JITTER_MS: i64 = 20;
+
+/// After a larger step of the wall clock, the scheduled records get their times anew.
+const STEP_MS: i64 = 500;
 
 /// Both clocks at one moment.
 #[derive(Clone, Copy, Debug)]
@@ -39,19 +42,36 @@ pub(super) fn due_after_release(
 }
 
 impl SharePartition {
-    /// Completes [`Self::load`] with the stored marks.
-    pub fn resume(&mut self, marks: Marks, settings: &ShareSettings, clock: Clock) {
+    /// Completes [`Self::load`] with the stored marks and outcomes.
+    pub fn resume(
+        &mut self,
+        marks: Marks,
+        outcomes: Outcomes,
+        settings: &ShareSettings,
+        clock: Clock,
+    ) {
         self.note_clock(clock);
+        let chosen_ms = outcomes
+            .delayed_until_ms
+            .saturating_sub(self.wall_offset_ms)
+            .min(clock.now_ms.0 + DELAY_MS_MAX);
         for mark in marks.within(Fate::Waiting, 0, i64::MAX) {
             self.cover(Offset(mark.first), Offset(mark.last));
-            // The clock of an earlier leader may have been ahead. No record waits longer than a whole pause from now.
+            // The clock of an earlier leader may have been ahead. No record waits longer than a whole pause from now,
+            // or than the longest delay that a worker has chosen.
             let latest_ms = due_after_release(clock.now_ms, mark.deliveries, settings)
                 .filter(|_| mark.deliveries > 0);
-            let at_ms =
-                (mark.at_ms - self.wall_offset_ms).min(latest_ms.map_or(i64::MAX, |at_ms| at_ms.0));
+            let at_ms = (mark.at_ms - self.wall_offset_ms)
+                .min(latest_ms.map_or(i64::MAX, |at_ms| at_ms.0.max(chosen_ms)));
             self.park(Mark { at_ms, ..mark });
         }
-        self.marks = marks;
+        (self.marks, self.outcomes) = (marks, outcomes);
+    }
+
+    /// Why the failed records have failed.
+    #[must_use]
+    pub fn outcomes(&self) -> &Outcomes {
+        &self.outcomes
     }
 
     /// The failed records.
@@ -95,7 +115,7 @@ impl SharePartition {
     }
 
     /// A write follows even without a change, because an earlier attempt may have made it without one.
-    fn next_marks_write(&mut self) -> WriteId {
+    pub(super) fn next_marks_write(&mut self) -> WriteId {
         self.resends_marks = true;
         self.next_write
     }
@@ -106,7 +126,10 @@ impl SharePartition {
         ranges.iter().flat_map(within).collect()
     }
 
-    fn change(&mut self, mark: Mark) {
+    pub(super) fn change(&mut self, mark: Mark) {
+        if mark.fate != Fate::Failed {
+            self.outcomes.clear(mark.first, mark.last);
+        }
         self.marks.set(mark);
         self.unwritten.push((Offset(mark.first), Offset(mark.last)));
         self.resends_marks = true;
@@ -124,14 +147,31 @@ impl SharePartition {
     /// A record that was deleted while it waited for an attempt has failed.
     pub(super) fn fail_deleted(&mut self) {
         for mark in Vec::from_iter(self.marks.within(Fate::Waiting, 0, self.log_start.0 - 1)) {
+            self.outcomes.set(mark.first, mark.last, reason::DELETED);
             self.change(Mark { fate: Fate::Failed, ..mark });
         }
     }
 
-    pub(super) fn note_clock(&mut self, Clock { now_ms, wall_ms }: Clock) {
-        if (wall_ms.0 - now_ms.0 - self.wall_offset_ms).abs() > JITTER_MS {
-            self.wall_offset_ms = wall_ms.0 - now_ms.0;
+    /// Called before the partition is used. A scheduled record follows the wall clock when that is corrected.
+    pub fn note_clock(&mut self, Clock { now_ms, wall_ms }: Clock) {
+        self.wall_ms = wall_ms.0.max(0);
+        let step_ms = wall_ms.0 - now_ms.0 - self.wall_offset_ms;
+        if step_ms.abs() <= JITTER_MS {
+            return;
         }
+        self.wall_offset_ms += step_ms;
+        if step_ms.abs() > STEP_MS {
+            self.reschedule(step_ms);
+        }
+    }
+
+    /// What a write with these changes of the marks must say about their records.
+    pub(super) fn outcomes_to_write(&self, changes: &Marks) -> Outcomes {
+        let mut outcomes = Outcomes::default();
+        outcomes.delayed_until_ms = self.outcomes.delayed_until_ms;
+        let reasons = changes.failed().flat_map(|mark| self.outcomes.within(mark.first, mark.last));
+        reasons.for_each(|(first, last, text)| outcomes.set(first, last, text));
+        outcomes
     }
 
     /// How the marks in these ranges change once the states of their runs are stored.

@@ -8,7 +8,10 @@ impl SharePartition {
     #[must_use]
     pub fn size_bytes(&self) -> usize {
         let [_, runs] = self.runs.size_bytes();
-        runs + self.lanes.size_bytes() + self.parked.size_bytes() + size::marks(&self.marks)
+        runs + self.lanes.size_bytes()
+            + self.parked.size_bytes()
+            + size::marks(&self.marks)
+            + self.outcomes.size_bytes()
     }
 
     /// Limits the memory for unfinished records. At the limit, later records wait. One batch is always allowed.

@@ -11,7 +11,9 @@
 
 mod acknowledge;
 mod acquire;
+mod blame;
 mod dead_letters;
+mod jobs;
 mod marks;
 mod memory;
 mod order;
@@ -21,16 +23,18 @@ mod runs;
 mod tests;
 mod write;
 
-use kalda_extensions::state::queue::{Marks, Pauses};
+use kalda_extensions::state::queue::{Marks, Outcomes, Pauses, reason};
 use kalda_model::{MonotonicMs, Offset};
 
-pub use acknowledge::{Acknowledged, Acknowledgement};
+pub use acknowledge::{Acknowledged, Acknowledgement, Manner};
 pub use acquire::{Acquired, Acquisition, Fetched, FetchedBatch, Wanted};
+pub use blame::Company;
 pub use dead_letters::DeadLetters;
 pub use marks::Clock;
 pub use write::StateWrite;
 
 use super::{DeliveryState, StateBatch};
+use blame::Loss;
 use order::Lanes;
 use parked::Parked;
 use runs::{FetchId, Run, Runs, Settled, State};
@@ -64,6 +68,8 @@ pub struct ShareSettings {
     pub is_ordered: bool,
     /// Whether each share coordinator stores marks. Without them, its record has room for few waiting ranges.
     pub stores_marks: bool,
+    /// Whether a record that no handler may have seen keeps its attempt, and a deleted one counts as failed.
+    pub is_queue: bool,
 }
 
 /// The state of one partition for one share group.
@@ -93,6 +99,9 @@ pub struct SharePartition {
     next_fetch: FetchId,
     /// The stored marks, with the changes that no delivery has caused.
     marks: Marks,
+    outcomes: Outcomes,
+    /// The last reading of the wall clock.
+    wall_ms: i64,
     /// Whether the stored marks may differ from these in the unwritten ranges.
     resends_marks: bool,
     /// The wall clock minus the monotonic clock.
@@ -126,6 +135,8 @@ impl SharePartition {
             next_write: WriteId(u16::MAX),
             next_fetch: FetchId(u32::MAX),
             marks: Marks::default(),
+            outcomes: Outcomes::default(),
+            wall_ms: 0,
             resends_marks: false,
             wall_offset_ms: 0,
             log_start: Offset::ZERO,
@@ -187,11 +198,15 @@ impl SharePartition {
             } else if matches!(run.state, State::Delayed { .. }) {
                 delayed.push((first, run.last));
             } else {
-                expired.push((first, run.last));
+                expired.push((first, run));
             }
         }
-        for (first, last) in expired {
-            self.give_up(first, last, settings);
+        for (first, run) in expired {
+            let last = run.last;
+            if settings.is_queue && self.excuse(first, run, Loss::Sudden) {
+                continue;
+            }
+            self.give_up(first, last, settings, reason::LOCK_EXPIRED);
             self.pause(first, last, |deliveries| {
                 marks::due(now_ms, settings.pauses.after_ms(deliveries)?)
             });
@@ -209,15 +224,16 @@ impl SharePartition {
     /// ones that were acquired first can have been delivered, and the others lose no attempt. A
     /// member that fails and closes its session costs an attempt too, or it could do so forever.
     pub fn on_session_end(&mut self, member: Member, settings: &ShareSettings) {
-        let is_held =
-            |run: &Run| matches!(run.state, State::Acquired { member: of, .. } if of == member);
-        let held: Vec<_> = self.runs.iter().filter(|(_, run)| is_held(run)).collect();
+        let held = self.held_by(member);
+        if settings.is_queue {
+            return self.lose(held, Loss::Sudden, settings);
+        }
         // The ends of the locks do not give that order: a member can renew a lock.
         let age = |fetch: &FetchId| self.next_fetch.0.wrapping_sub(fetch.0);
         let Some(oldest) = held.iter().map(|(_, run)| run.fetch).max_by_key(age) else { return };
         for (first, Run { last, fetch, .. }) in held {
             if fetch == oldest {
-                self.give_up(first, last, settings);
+                self.give_up(first, last, settings, reason::WORKER_LOST);
                 continue;
             }
             self.take_back(member, first, last);
@@ -241,11 +257,14 @@ impl SharePartition {
     }
 
     /// Called when the log starts later than before: the records before `log_start` are gone.
-    pub fn on_log_start(&mut self, log_start: Offset) {
+    pub fn on_log_start(&mut self, log_start: Offset, settings: &ShareSettings) {
         if log_start <= self.start {
             return;
         }
         self.log_start = log_start;
+        if settings.is_queue {
+            self.fail_lost();
+        }
         self.runs.remove_before(log_start);
         self.parked.remove_before(log_start);
         self.start = log_start;
@@ -253,6 +272,11 @@ impl SharePartition {
         self.fail_deleted();
         self.free_keys(Offset::ZERO, log_start.plus(-1));
         self.advance_start();
+    }
+
+    fn held_by(&self, member: Member) -> Vec<(Offset, Run)> {
+        let is_held = |(_, run): &(Offset, Run)| matches!(run.state, State::Acquired { member: of, .. } if of == member);
+        self.runs.iter().filter(is_held).collect()
     }
 
     /// Lets the available records wait until the time that `due` returns for their deliveries.
@@ -268,9 +292,12 @@ impl SharePartition {
     }
 
     /// Makes records available again, or ends them after the last attempt.
-    fn give_up(&mut self, first: Offset, last: Offset, settings: &ShareSettings) {
-        self.runs.update(first, last, |_, run| {
+    fn give_up(&mut self, first: Offset, last: Offset, settings: &ShareSettings, why: &str) {
+        self.runs.update(first, last, |first, run| {
             run.state = after_attempt(run.deliveries, settings).state();
+            if run.state == State::Failing {
+                self.outcomes.set(first.0, run.last.0, why);
+            }
         });
         self.available_from = self.available_from.min(first);
         self.has_archiving |= settings.has_dead_letters;

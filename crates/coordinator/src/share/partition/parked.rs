@@ -84,6 +84,23 @@ impl SharePartition {
         }
     }
 
+    /// The wall clock has made a step. Pauses keep their lengths, and scheduled records their times.
+    pub(super) fn reschedule(&mut self, step_ms: i64) {
+        let moved = |mark: Mark| Mark {
+            at_ms: if mark.deliveries == 0 { mark.at_ms - step_ms } else { mark.at_ms },
+            ..mark
+        };
+        self.parked.marks = self.parked.marks.all().map(moved).collect();
+        self.parked.due_ms = self.parked.marks.earliest_ms().map(MonotonicMs);
+        self.runs.update(self.start, self.end.plus(-1), |_, run| {
+            if let (State::Delayed { until_ms }, 0) = (&mut run.state, run.deliveries) {
+                until_ms.0 -= step_ms;
+            }
+        });
+        self.next_deadline_ms =
+            self.next_deadline_ms.map(|at_ms| MonotonicMs(at_ms.0 - step_ms.max(0)));
+    }
+
     /// Makes as many due records available as the group may have unfinished ones.
     pub(super) fn unpark_due(&mut self, settings: &ShareSettings, now_ms: MonotonicMs) {
         let mut room = settings.unfinished_max - self.runs.unfinished();

@@ -69,12 +69,16 @@ pub(super) struct Run {
     pub(super) deliveries: i16,
     /// The fetch in which a member got the records. It has no meaning while no member has them.
     pub(super) fetch: FetchId,
+    /// How often members have lost the records without losing an attempt. Only queues count that.
+    pub(super) excuses: u8,
+    /// Whether the member has got nothing else to work on before them.
+    pub(super) is_first: bool,
 }
 
 impl Run {
     /// A run that no member has.
     pub(super) fn new(last: Offset, state: State, deliveries: i16) -> Self {
-        Self { last, state, deliveries, fetch: FetchId(0) }
+        Self { last, state, deliveries, fetch: FetchId(0), excuses: 0, is_first: false }
     }
 
     /// Whether the records count as in flight. Those that a member has finished with do not, even before
@@ -92,13 +96,16 @@ impl Run {
             && match self.state {
                 State::Done => true,
                 State::Acquired { .. } | State::Settling { .. } => {
-                    self.deliveries == other.deliveries && self.fetch == other.fetch
+                    (self.deliveries, self.excuses, self.fetch, self.is_first)
+                        == (other.deliveries, other.excuses, other.fetch, other.is_first)
                 }
                 State::Available
                 | State::Delayed { .. }
                 | State::Blocked
                 | State::Archiving
-                | State::Failing => self.deliveries == other.deliveries,
+                | State::Failing => {
+                    (self.deliveries, self.excuses) == (other.deliveries, other.excuses)
+                }
             }
     }
 }

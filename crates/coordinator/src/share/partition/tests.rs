@@ -1,6 +1,7 @@
 //! Tests of the state machine: single rules and historical bugs, and random events with faults.
 
 mod bugs;
+mod jobs;
 mod queues;
 mod simulation;
 
@@ -19,6 +20,7 @@ pub(super) const RULES: ShareSettings = ShareSettings {
     pauses: Pauses::NONE,
     is_ordered: false,
     stores_marks: true,
+    is_queue: false,
 };
 
 pub(super) fn clock(now_ms: i64) -> Clock {
@@ -73,7 +75,7 @@ pub(super) fn take(
         if read.is_empty() {
             break;
         }
-        let fetched = Fetched { from, batches: &read, delayed: &[], keys: &[] };
+        let fetched = Fetched { from, batches: &read, delayed: &[], unreadable: &[], keys: &[] };
         partition.acquire(fetched, &mut acquisition, &RULES, now_ms);
     }
     acquisition.ranges().to_vec()
@@ -283,7 +285,8 @@ fn a_shorter_lock_does_not_change_which_records_lose_the_attempt() {
     let (mut partition, log) = (fresh(), [batch(0, 4), batch(5, 9)]);
     fetch(&mut partition, ANNA, &log, 5, 0);
     let wanted = Wanted { member: ANNA, records_max: 5, is_strict: false, range_len: 500 };
-    let fetched = Fetched { from: Offset(5), batches: &log[1..], delayed: &[], keys: &[] };
+    let fetched =
+        Fetched { from: Offset(5), batches: &log[1..], delayed: &[], unreadable: &[], keys: &[] };
     let shorter = ShareSettings { lock_ms: 15_000, ..RULES };
     partition.acquire(fetched, &mut Acquisition::new(wanted), &shorter, MonotonicMs(10));
     partition.on_session_end(ANNA, &RULES);
@@ -296,7 +299,13 @@ fn all_reads_of_the_first_fetch_lose_the_attempt() {
     let wanted = Wanted { member: ANNA, records_max: 10, is_strict: false, range_len: 500 };
     let mut acquisition = Acquisition::new(wanted);
     for read in log[..2].chunks(1) {
-        let fetched = Fetched { from: read[0].first, batches: read, delayed: &[], keys: &[] };
+        let fetched = Fetched {
+            from: read[0].first,
+            batches: read,
+            delayed: &[],
+            unreadable: &[],
+            keys: &[],
+        };
         partition.acquire(fetched, &mut acquisition, &RULES, MonotonicMs(0));
     }
     fetch(&mut partition, ANNA, &log, 5, 0);
@@ -314,7 +323,7 @@ fn delayed_records_wait_and_others_do_not() {
         let from = partition.next_offset(&RULES).unwrap();
         let (batches, delayed) = ([batch(0, 4)], [(Offset(1), MonotonicMs(50))]);
         let batches = if from > Offset(4) { &[][..] } else { &batches };
-        let fetched = Fetched { from, batches, delayed: &delayed, keys: &[] };
+        let fetched = Fetched { from, batches, delayed: &delayed, unreadable: &[], keys: &[] };
         partition.acquire(fetched, &mut acquisition, &RULES, MonotonicMs(now_ms));
         words(acquisition.ranges())
     };

@@ -3,7 +3,7 @@
 //! Writes that only accept records may be under way together, because their order does not change the stored states.
 //! Any other write is under way alone.
 
-use kalda_extensions::state::queue::{Fate, Marks};
+use kalda_extensions::state::queue::{Fate, Marks, Outcomes};
 use kalda_model::{MonotonicMs, Offset};
 
 use super::marks::{Clock, due_after_release};
@@ -27,6 +27,8 @@ pub struct StateWrite {
     pub batches: Vec<StateBatch>,
     /// The marks that have changed.
     pub marks: Option<Marks>,
+    /// The outcomes of their records.
+    pub outcomes: Outcomes,
 }
 
 /// A write without a response of the share coordinator.
@@ -103,7 +105,9 @@ impl SharePartition {
             only_accepts,
             is_overtaken: false,
         });
-        Some(StateWrite { id, start, done, batches, marks })
+        let outcomes =
+            marks.as_ref().map(|marks| self.outcomes_to_write(marks)).unwrap_or_default();
+        Some(StateWrite { id, start, done, batches, marks, outcomes })
     }
 
     /// Whether the next write would accept records, and change nothing else.

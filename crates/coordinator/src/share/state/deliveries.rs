@@ -1,10 +1,10 @@
 //! The stored deliveries of one share partition: Kafka's start offset and batches, and the marks.
 //! See `docs/decisions/0063-a-queue-marks-its-records.md`.
 
-use kalda_extensions::state::queue::{Fate, Mark, Marks, Progress};
-use kalda_model::Offset;
+use kalda_extensions::state::queue::{FAILED_HELD_MS, Fate, Mark, Marks, Outcomes, Progress};
+use kalda_model::{Offset, WallMs};
 
-use super::merge::{add, merge};
+use super::merge::{add, cut, merge};
 use crate::share::{DeliveryState, StateBatch};
 
 /// The most batches for Apache Kafka if records wait. Its snapshot must fit into 1 MB, also after further updates.
@@ -19,6 +19,19 @@ pub struct Deliveries {
     pub batches: Vec<StateBatch>,
     /// The failed and the waiting records.
     pub marks: Marks,
+    /// Why the failed ones have failed.
+    pub outcomes: Outcomes,
+}
+
+/// Which records of a share partition matter at one time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Due {
+    /// The number of unfinished records whose time has not come.
+    pub later: i64,
+    /// The first offset that is neither finished nor one of these.
+    pub first: i64,
+    /// The first offset that the topic must keep.
+    pub needed_from: i64,
 }
 
 impl Deliveries {
@@ -30,7 +43,7 @@ impl Deliveries {
         let first_waiting = marks.within(Fate::Waiting, 0, end).next();
         let start = first_waiting.map_or(start, |mark| start.min(Offset(mark.first)));
         let done = (end - start.0).max(0) - marks.records(Fate::Waiting);
-        let mut copy = Self { start: Some(start), batches: Vec::new(), marks };
+        let mut copy = Self { start: Some(start), marks, ..Self::default() };
         copy.finish(start, Offset(end - 1));
         (copy, done)
     }
@@ -62,6 +75,45 @@ impl Deliveries {
         Some(Progress { end, marks }.until(end))
     }
 
+    pub(super) fn due(&self, now_ms: WallMs) -> Due {
+        let start = self.start.unwrap_or(Offset::ZERO);
+        let mut first = start;
+        for batch in self.batches.iter().take_while(|batch| batch.state.is_final()) {
+            if batch.first > first {
+                break;
+            }
+            first = batch.last.plus(1);
+        }
+        let mut due =
+            Due { later: self.marks.records(Fate::Waiting), first: first.0, needed_from: start.0 };
+        for mark in self.marks.due(now_ms.0).filter(|mark| mark.fate == Fate::Waiting) {
+            (due.later, due.first) = (due.later - mark.count(), due.first.min(mark.first));
+        }
+        let recent = self.marks.failed().find(|mark| now_ms.0 - mark.at_ms < FAILED_HELD_MS);
+        Due { needed_from: recent.map_or(start.0, |mark| mark.first.min(start.0)), ..due }
+    }
+
+    /// The deliveries of a group that is moved to `start`, and the number of records from there on that are done.
+    /// With `keeps_progress`, a move forward does not bring back the records that are finished.
+    pub(super) fn moved_to(&self, start: Offset, keeps_progress: bool) -> (Self, i64) {
+        let mut moved = Self { start: Some(start), ..self.clone() };
+        if keeps_progress && self.start.is_some_and(|own| own < start) {
+            cut(&mut moved.batches, start);
+            let skipped = self.marks.within(Fate::Waiting, 0, start.0 - 1);
+            skipped.for_each(|mark| moved.marks.set(Mark::cleared(mark.first, mark.last)));
+        } else {
+            // The group gets the records from its new start on anyway.
+            moved.batches.clear();
+            moved.marks = self.marks.within(Fate::Failed, 0, start.0 - 1).collect();
+            moved.marks.forgotten = self.marks.forgotten;
+            moved.outcomes.clear(start.0, i64::MAX);
+        }
+        let finished = moved.batches.iter().filter(|batch| batch.state.is_final());
+        let done = finished.map(|batch| batch.last.0 - batch.first.0 + 1).sum::<i64>()
+            - moved.marks.records(Fate::Waiting);
+        (moved, done.max(0))
+    }
+
     /// Applies a write.
     pub(in crate::share) fn apply(
         &mut self,
@@ -74,6 +126,7 @@ impl Deliveries {
         let Some(changes) = changes else { return };
         for mark in changes.all() {
             self.marks.set(mark);
+            self.outcomes.clear(mark.first, mark.last);
             if mark.fate == Fate::Waiting {
                 let (first, before) = (Offset(mark.first), self.start.unwrap_or(Offset::ZERO));
                 self.start = Some(before.min(first));

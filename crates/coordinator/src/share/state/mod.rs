@@ -15,7 +15,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use kalda_extensions::state::queue::Fate;
-use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId, TopicId};
+use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId, TopicId, WallMs};
 use kalda_protocol::ErrorCode;
 
 use crate::contract::{Coordinator, Subject, coordinator_error};
@@ -25,7 +25,7 @@ use crate::request::Reply;
 use crate::size;
 use records::Stored;
 
-pub use deliveries::Deliveries;
+pub use deliveries::{Deliveries, Due};
 pub use requests::{
     DeleteShareState, InitializeShareState, ReadShareState, ReadShareSummary, StoredShareState,
     WriteShareState,
@@ -128,7 +128,7 @@ pub struct ShareStateShard {
 impl ShareStateShard {
     /// The state of a share partition, without its batches and marks.
     #[must_use]
-    pub fn summary(&self, key: &ShareKeyOf) -> Option<StoredShareState> {
+    pub fn summary(&self, key: &ShareKeyOf, now_ms: WallMs) -> Option<StoredShareState> {
         let ShareState { state_epoch, leader_epoch, done, ref deliveries, .. } =
             self.entries.get(key)?.state;
         let Deliveries { start, ref marks, .. } = *deliveries;
@@ -139,6 +139,7 @@ impl ShareStateShard {
             done,
             failed: marks.records(Fate::Failed).saturating_add(marks.forgotten),
             first_failed: marks.failed().next().map_or(0, |mark| mark.first),
+            due: deliveries.due(now_ms),
         })
     }
 
@@ -296,11 +297,12 @@ impl Entry {
     }
 
     fn size_bytes(&self, key: &ShareKeyOf) -> usize {
-        let Deliveries { batches, marks, .. } = &self.state.deliveries;
+        let Deliveries { batches, marks, outcomes, .. } = &self.state.deliveries;
         size::entry::<(ShareKeyOf, Self)>()
             + size::text(&key.group)
             + size::block(batches.capacity() * size_of::<super::StateBatch>())
             + size::marks(marks)
+            + outcomes.size_bytes()
     }
 }
 
@@ -311,6 +313,7 @@ impl ShareState {
             self.done = update.done;
         }
         self.deliveries.apply(update.start, &update.batches, update.marks.as_ref());
+        self.deliveries.outcomes.add(&update.outcomes);
     }
 
     fn next_snapshot(&self) -> Self {

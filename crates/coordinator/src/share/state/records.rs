@@ -1,6 +1,6 @@
 //! Encodes and decodes the records of `__share_group_state`, in the format of Kafka 4.4.
 
-use kalda_extensions::state::queue::Marks;
+use kalda_extensions::state::queue::{Marks, Outcomes};
 use kalda_model::{Offset, WallMs};
 use kalda_protocol::DecodeError;
 use kalda_protocol::stored::share::{
@@ -31,6 +31,7 @@ pub(super) struct Update {
     pub(super) done: i32,
     pub(super) batches: Vec<StateBatch>,
     pub(super) marks: Option<Marks>,
+    pub(super) outcomes: Outcomes,
 }
 
 /// Decodes a record. `None` for types that this version does not know.
@@ -54,6 +55,7 @@ pub(super) fn decode(
                             exact_batches(value.state_batches, value.kalda_batches),
                         )?,
                         marks: Marks::decode(&value.kalda_marks).unwrap_or_default(),
+                        outcomes: Outcomes::decode(&value.kalda_outcomes),
                     },
                     done: value.delivery_complete_count,
                     created_ms: value.create_timestamp,
@@ -71,6 +73,7 @@ pub(super) fn decode(
                 done: value.delivery_complete_count,
                 batches: batches(&key.group_id, value.state_batches)?,
                 marks: Marks::decode(&value.kalda_marks),
+                outcomes: Outcomes::decode(&value.kalda_outcomes),
             };
             let key = key_of(key.group_id, key.topic_id, key.partition);
             Ok(Some((key, Stored::Update(update))))
@@ -81,7 +84,7 @@ pub(super) fn decode(
 }
 
 pub(super) fn snapshot(key: &ShareKeyOf, state: &ShareState, now_ms: WallMs) -> CoordinatorRecord {
-    let Deliveries { start, marks, .. } = &state.deliveries;
+    let Deliveries { start, marks, outcomes, .. } = &state.deliveries;
     let (state_batches, kalda_batches) = state.deliveries.batches_of_message();
     let value = ShareSnapshotValue {
         snapshot_epoch: state.snapshot_epoch,
@@ -93,6 +96,7 @@ pub(super) fn snapshot(key: &ShareKeyOf, state: &ShareState, now_ms: WallMs) -> 
         write_timestamp: now_ms.0,
         state_batches,
         kalda_batches,
+        kalda_outcomes: outcomes.encode().into(),
         kalda_marks: encode_marks(Some(marks).filter(|marks| **marks != Marks::default())),
     };
     record(&snapshot_key(key), Some(encode_value(&value, VERSION)))
@@ -106,6 +110,7 @@ pub(super) fn update(key: &ShareKeyOf, update: &Update) -> CoordinatorRecord {
         delivery_complete_count: update.done,
         state_batches: update.batches.iter().map(|batch| (*batch).into()).collect(),
         kalda_marks: encode_marks(update.marks.as_ref()),
+        kalda_outcomes: update.outcomes.encode().into(),
     };
     let ShareKeyOf { group, topic_id, partition } = key.clone();
     let key = ShareUpdateKey { group_id: group, topic_id, partition };

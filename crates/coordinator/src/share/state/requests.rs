@@ -1,12 +1,12 @@
 //! Decides the requests about the state of one share partition.
 
-use kalda_extensions::state::queue::{Fate, Marks, Progress};
+use kalda_extensions::state::queue::{Fate, Marks, Outcomes, Progress};
 use kalda_model::Offset;
 use kalda_protocol::ErrorCode;
 
 use super::deliveries::BATCHES_MAX;
 use super::records::{self, Update};
-use super::{Deliveries, Entry, ShareKeyOf, ShareState, ShareStateShard};
+use super::{Deliveries, Due, Entry, ShareKeyOf, ShareState, ShareStateShard};
 use crate::decision::{CoordinatorRecord, Decision};
 use crate::request::{Asked, Growth, ReplyTo, ShardRequest};
 use crate::share::StateBatch;
@@ -62,6 +62,8 @@ pub struct WriteShareState {
     pub batches: Vec<StateBatch>,
     /// The changed marks.
     pub marks: Option<Marks>,
+    /// The outcomes of their records.
+    pub outcomes: Outcomes,
 }
 
 /// Deletes the state of a share partition.
@@ -86,6 +88,8 @@ pub struct StoredShareState {
     pub failed: i64,
     /// The offset of the first of them.
     pub first_failed: i64,
+    /// Only a summary needs it.
+    pub due: Due,
 }
 
 type Outcome<T> = Result<T, ErrorCode>;
@@ -111,13 +115,9 @@ impl ShardRequest<ShareStateShard> for InitializeShareState {
             (None, _) => (Deliveries::default(), -1),
             (Some(start), Some(progress)) => Deliveries::of_copy(start, progress),
             (Some(start), None) => {
-                // The group gets the records from its new start on anyway.
-                let mut marks = Marks::default();
-                if let Some(known) = known.map(|state| &state.deliveries.marks) {
-                    marks = known.within(Fate::Failed, 0, start.0 - 1).collect();
-                    marks.forgotten = known.forgotten;
-                }
-                (Deliveries { start: Some(start), batches: Vec::new(), marks }, 0)
+                let none = Deliveries::default();
+                let before = known.map_or(&none, |state| &state.deliveries);
+                before.moved_to(start, asked.cx.image.is_queue(&self.key.group))
             }
         };
         let state = ShareState {
@@ -150,7 +150,9 @@ impl ShardRequest<ShareStateShard> for ReadShareState {
         let response = StoredShareState {
             leader_epoch: state.leader_epoch.max(self.leader_epoch),
             deliveries: state.deliveries.clone(),
-            ..shard.summary(&self.key).unwrap_or_default()
+            state_epoch: state.state_epoch,
+            done: state.done,
+            ..StoredShareState::default()
         };
         if self.leader_epoch <= state.leader_epoch {
             return shard.respond(asked.to, Ok(response));
@@ -163,6 +165,7 @@ impl ShardRequest<ShareStateShard> for ReadShareState {
             done: -1,
             batches: Vec::new(),
             marks: None,
+            outcomes: Outcomes::default(),
         };
         let record = records::update(&self.key, &update);
         shard.write(asked.to, Ok(response), vec![record])
@@ -173,7 +176,7 @@ impl ShardRequest<ShareStateShard> for ReadShareSummary {
     type Response = Outcome<Option<StoredShareState>>;
 
     fn decide(self, shard: &mut ShareStateShard, asked: Asked<'_, Self::Response>) -> Decision {
-        shard.respond(asked.to, Ok(shard.summary(&self.key)))
+        shard.respond(asked.to, Ok(shard.summary(&self.key, asked.cx.wall_ms)))
     }
 }
 
@@ -203,6 +206,7 @@ impl ShardRequest<ShareStateShard> for WriteShareState {
             done: self.done,
             batches: self.batches,
             marks: self.marks,
+            outcomes: self.outcomes,
         };
         let updates_min = state.deliveries.marks.ranges(Fate::Waiting) / MARKS_PER_UPDATE;
         let needs_snapshot = *updates >= shard.settings.updates_max

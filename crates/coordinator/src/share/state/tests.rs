@@ -82,6 +82,7 @@ impl Harness {
             deliveries: 1,
         };
         self.ask(WriteShareState {
+            outcomes: Default::default(),
             key: key(partition),
             state_epoch: epochs.0,
             leader_epoch: epochs.1,
@@ -202,6 +203,7 @@ fn a_retry_is_a_snapshot_from_which_apache_kafka_delivers_the_record() {
     let marks = Some(Marks::from_iter([retried]));
     let (start, batches) = (Some(Offset(4)), Vec::new());
     let retry = WriteShareState {
+        outcomes: Default::default(),
         key: key(0),
         state_epoch: 1,
         leader_epoch: 1,

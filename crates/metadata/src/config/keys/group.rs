@@ -5,7 +5,7 @@
 
 use super::topic;
 use crate::config::ConfigKey;
-use crate::config::ConfigType::{Boolean, Int, List, Long, String};
+use crate::config::ConfigType::{Boolean, Double, Int, List, Long, String};
 use crate::config::Valid::{Any, AtLeast, OneOf, ShareStart};
 
 #[rustfmt::skip]
@@ -17,10 +17,12 @@ pub(super) static KEYS: &[ConfigKey] = &[
     topic("errors.deadletterqueue.topic.name", String, Some(""), Any, &[], "Dead letter topic of this share group."),
     topic("kalda.lag.alert.ms", Long, None, AtLeast(0), &[], "Raises an alert when the oldest record that this group has to read is older. It replaces the built-in alerts for this group. Not in Kafka."),
     topic("kalda.lag.alert.records", Long, None, AtLeast(0), &[], "Raises an alert when this group has more records to read. It replaces the built-in alerts for this group. Not in Kafka."),
-    topic("kalda.share.deliver.at.enable", Boolean, Some("false"), Any, &[], "Whether this share group delivers records with the header kalda.deliver-at only from that time on. Not in Kafka."),
+    topic("kalda.share.deliver.at.enable", Boolean, None, Any, &[], "Whether this share group delivers records with the header kalda.deliver-at only from that time on. A queue does that by default. Not in Kafka."),
+    topic("kalda.share.jobs.per.second", Double, None, Any, &[], "The most records that this share group delivers in a second, to all its members together. Not in Kafka."),
     topic("kalda.share.order.by.key", Boolean, Some("false"), Any, &[], "Whether this share group delivers a record only when the earlier ones of its key are finished. Not in Kafka."),
+    topic("kalda.share.paused", Boolean, Some("false"), Any, &[], "Whether this share group delivers no records at present. Not in Kafka."),
     topic("kalda.share.release.delay.ms", Long, Some("0"), AtLeast(0), &[], "How long a released record waits before this share group delivers it again. Not in Kafka."),
-    topic("kalda.share.retry.pauses", String, Some(""), Any, &[], "How long a record waits after each release or expired lock, such as 1s,30s,10m. The last pause repeats. Not in Kafka."),
+    topic("kalda.share.retry.pauses", String, Some(""), Any, &[], "How long a record waits after each release or expired lock, such as 1s,30s,10m. The last pause repeats. A share group with this setting is a queue. Not in Kafka."),
     topic("share.assignment.interval.ms", Int, Some("1000"), AtLeast(0), &[("group.share.assignment.interval.ms", 1)], "Minimum time between two assignments of this share group."),
     topic("share.auto.offset.reset", String, Some("latest"), ShareStart, &[], "Where this share group starts on a new partition: earliest, latest or a duration."),
     topic("share.delivery.count.limit", Int, Some("5"), AtLeast(2), &[("group.share.delivery.count.limit", 1)], "Maximum number of deliveries of a record by this share group."),

@@ -66,6 +66,7 @@ pub(super) static INTERNAL: &[ConfigKey] = &[
     topic("deletion.protection", Boolean, Some("false"), Any, &[], "Whether everybody, also a super user, is refused the deletion of the topic or its records, and a shorter retention. A setting of Kalda."),
     topic("diskless.enable", Boolean, Some("false"), Any, &[], "Whether new records go to the object store, and the logs get only placeholders. A setting of Kalda."),
     topic("erase.orders", List, None, Any, &[], "The erasures that are not complete. Brokers set it for kalda topic erase."),
+    topic("held.by.queues", List, Some(""), Any, &[], "The queues whose unfinished jobs retention and compaction spare, and whose failed jobs they spare for two weeks. A setting of Kalda."),
     topic("iceberg.commit.ms", Long, Some("60000"), Between(100, 86_400_000), &[], "Time between two commits to the topic's table. A setting of Kalda."),
     topic("iceberg.envelope", String, Some("none"), OneOf(&["none", "debezium"]), &[], "With debezium, the columns of the table are those of the changed row in each value. A setting of Kalda."),
     topic("iceberg.errors", String, Some("keep"), OneOf(&["keep", "pause", "continue"]), &[], "Whether a value that does not decode stays in the table as bytes, or pauses the table. With continue, the table also goes on after a schema with too many columns or deleted records. A setting of Kalda."),

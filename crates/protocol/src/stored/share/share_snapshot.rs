@@ -34,6 +34,9 @@ pub struct ShareSnapshotValue {
     /// If records wait: all batches, in which those count as finished. `state_batches` may then lack the later ones.
     #[tag(10001)]
     pub kalda_batches: Vec<StateBatch>,
+    /// Why records have failed.
+    #[tag(10002)]
+    pub kalda_outcomes: bytes::Bytes,
 }
 
 /// One of [`ShareSnapshotValue::state_batches`].

@@ -28,6 +28,9 @@ pub struct ShareUpdateValue {
     /// Changes of the failed records and of those that wait for an attempt.
     #[tag(10000)]
     pub kalda_marks: bytes::Bytes,
+    /// Why records have failed.
+    #[tag(10001)]
+    pub kalda_outcomes: bytes::Bytes,
 }
 
 /// One of [`ShareUpdateValue::state_batches`].

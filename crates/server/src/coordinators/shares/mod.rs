@@ -2,7 +2,9 @@
 //! that it leads as share groups read them.
 
 pub(crate) mod dead_letters;
+pub(crate) mod holds;
 mod memory;
+pub(crate) mod pacing;
 pub(crate) mod partition;
 pub(crate) mod partitions;
 pub(crate) mod persister;
@@ -17,6 +19,7 @@ use std::time::Duration;
 
 use kalda_coordinator::TransactionEnding;
 use kalda_coordinator::share::{ShareStateShard, WriteShareState};
+use kalda_env::Rng;
 use kalda_metadata::{Image, Level};
 use kalda_model::{LeaderEpoch, TopicId};
 
@@ -88,6 +91,7 @@ pub(crate) struct Shares {
     pub(crate) partitions: SharePartitions,
     pub(crate) memory: memory::QueueMemory,
     pub(crate) rules: KnownRules,
+    pub(crate) pacing: pacing::Pacing,
     /// Notified when the states of new partitions are created.
     pub(crate) initialized: Notify,
     /// See [`Shares::give_way`].
@@ -95,12 +99,13 @@ pub(crate) struct Shares {
 }
 
 impl Shares {
-    pub(crate) fn new(settings: &Settings) -> Self {
+    pub(crate) fn new(settings: &Settings, rng: &dyn Rng) -> Self {
         Self {
-            sessions: ShareSessions::new(settings.shares.sessions_max),
+            sessions: ShareSessions::new(settings.shares.sessions_max, rng),
             memory: memory::QueueMemory::new(settings.memory.for_queues()),
             partitions: SharePartitions::default(),
             rules: KnownRules::default(),
+            pacing: pacing::Pacing::default(),
             initialized: Notify::new(),
             costly_fetches: tokio::sync::Mutex::default(),
         }

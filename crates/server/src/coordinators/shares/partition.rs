@@ -4,43 +4,42 @@
 //! It belongs to one leader epoch. One lock protects the state. It is held while records are read and
 //! locked, and never across an await. Tasks write its changes to the share coordinator.
 
-mod failed;
+mod fetching;
+mod steps;
 mod writing;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kalda_coordinator::share::partition::{
-    Acknowledged, Acknowledgement, Acquired, Acquisition, Clock, DeadLetters,
-    Fetched as ReadRecords, FetchedBatch, Member, SharePartition, WriteId,
+    Acknowledged, Acknowledgement, Acquired, Clock, Company, DeadLetters, Manner, Member,
+    SharePartition, ShareSettings, WriteId,
 };
 use kalda_coordinator::share::{Deliveries, ReadShareState, ShareKeyOf};
-use kalda_metadata::Image;
 use kalda_metadata::config::ShareStart;
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset};
 use kalda_net::memory::Grant;
 use kalda_partitions::hosted::{
-    Count, FetchedRecords, HostedPartition, ParkedFetch, ReadLimits, Reading, Records, TopicRef,
-    Wanted, Who,
+    FetchedRecords, HostedPartition, ParkedFetch, Records,
 };
 use kalda_protocol::ErrorCode;
 use kalda_records::RecordPlaces;
 use kalda_registry::Registry;
-use kalda_storage::Uncached;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, oneshot};
 
 use super::persister;
-use super::reading::{DECODED_MAX, Sizes, look_into};
+use super::reading::Sizes;
 use super::rules::GroupRules;
-use super::waits::Waits;
 use crate::coordinators::Coordinators;
 use crate::node::uncached::{Pages, swap_errors};
-use crate::replicas::Replicas;
 use crate::replicas::tier::{Search, Sought};
 
 /// What a share partition takes without records: itself, its key in the broker's map, and its small lists.
 const IDLE_BYTES: usize = size_of::<LivePartition>() + 512;
+
+/// How long a share partition stays open after a request without a session.
+const KEPT_OPEN_MS: i64 = 60_000;
 
 /// A share partition.
 #[derive(Debug)]
@@ -72,6 +71,8 @@ struct State {
     writes_dead_letters: bool,
     /// Whether the group has no session on this broker.
     is_retired: bool,
+    /// Until then it stays open for workers without a session.
+    kept_until_ms: MonotonicMs,
     /// Acknowledgements that wait for a write.
     acknowledging: Vec<(WriteId, oneshot::Sender<Result<(), ErrorCode>>)>,
     /// Fetches that wait for released records.
@@ -94,6 +95,8 @@ pub(crate) struct Fetched {
     pub(crate) has_more: bool,
     /// Whether so many records were decoded that the request should give way now.
     pub(crate) was_costly: bool,
+    /// Whether the member must get no other record beside these.
+    pub(crate) is_alone: bool,
 }
 
 impl Fetched {
@@ -152,10 +155,10 @@ impl LivePartition {
                 Some(start) => start,
                 None => self.first_offset(coordinators).await?,
             };
-            let Deliveries { start: stored_start, batches, marks } = stored.deliveries;
+            let Deliveries { start: stored_start, batches, marks, outcomes } = stored.deliveries;
             let mut partition = SharePartition::load(stored_start, start, &batches);
             let rules = GroupRules::of(coordinators, &coordinators.node.image(), &self.key.group);
-            partition.resume(marks, &rules.partition, clock(coordinators));
+            partition.resume(marks, outcomes, &rules.partition, clock(coordinators));
             Ok(Mutex::new(State {
                 partition,
                 memory: coordinators.share_groups.memory.grant(),
@@ -165,6 +168,7 @@ impl LivePartition {
                 is_write_due: false,
                 writes_dead_letters: false,
                 is_retired: false,
+                kept_until_ms: MonotonicMs(i64::MIN),
                 acknowledging: Vec::new(),
                 waiting: Vec::new(),
                 is_full: false,
@@ -222,165 +226,12 @@ impl LivePartition {
         Ok(first.map_or(offset, |found| found.offset.min(offset)))
     }
 
-    /// Locks the next records for a member, and reads them. Returns the first page that it misses if it has none yet.
-    pub(crate) fn fetch(
-        self: &Arc<Self>,
-        coordinators: &Arc<Coordinators>,
-        image: &Image,
-        rules: &GroupRules,
-        acquisition: &mut Acquisition,
-        (max_bytes, pages): (usize, Pages),
-    ) -> Result<Result<Fetched, Box<Uncached>>, ErrorCode> {
-        let now_ms = coordinators.node.clock.monotonic_ms();
-        let mut state = self.lock_for_fetch(coordinators)?;
-        state.partition.expire(&rules.partition, now_ms);
-        let mut records: Vec<Records> = Vec::new();
-        let mut left_bytes = max_bytes;
-        let (mut seen, mut missed) = (None, None);
-        let (mut last_from, mut sent_last) = (None, None);
-        let mut decoded = 0;
-        let mut has_more = false;
-        while !acquisition.is_over() && left_bytes > 0 {
-            let Some(from) = state.partition.next_offset(&rules.partition) else {
-                state.is_full = true;
-                break;
-            };
-            // A client would skip a second excerpt of one batch.
-            if last_from.replace(from) == Some(from) || Some(from) <= sent_last {
-                break;
-            }
-            if decoded >= DECODED_MAX {
-                has_more = true;
-                break;
-            }
-            let limits = ReadLimits {
-                max_bytes: left_bytes.min(state.sizes.of(acquisition.left())),
-                at_least_one_batch: records.is_empty(),
-                throttled_max_bytes: None,
-                is_only_cached: pages == Pages::Cached,
-            };
-            let read = match self.read(&coordinators.replicas, image, rules, from, limits) {
-                // The log was truncated at its start.
-                Err(ErrorCode::OffsetOutOfRange) => {
-                    let log_start = self
-                        .hosted
-                        .with_leader_log(self.leader_epoch, |log, _| log.log_start_offset())?;
-                    if log_start <= from {
-                        return Err(ErrorCode::OffsetOutOfRange);
-                    }
-                    state.partition.on_log_start(log_start);
-                    continue;
-                }
-                // There is no other replica with these records. A group must not stop at them: Kafka's
-                // client rejects damaged records too.
-                Err(ErrorCode::CorruptMessage) => match self.hosted.damage_at(from) {
-                    Some(damaged) => {
-                        let (first, last) = (damaged.start, damaged.end.plus(-1));
-                        let lost = FetchedBatch { first, last, is_hidden: true };
-                        let found = ReadRecords { from, batches: &[lost], delayed: &[], keys: &[] };
-                        state.partition.acquire(found, acquisition, &rules.partition, now_ms);
-                        continue;
-                    }
-                    // This read has detected the damage. The next one ends before it.
-                    None => self.read(&coordinators.replicas, image, rules, from, limits)?,
-                },
-                read => read?,
-            };
-            state.partition.on_log_start(read.log_start_offset);
-            let looked = match read.uncached.clone() {
-                Some(uncached) => Err(uncached),
-                None => pages
-                    .allow(|| {
-                        look_into(
-                            &read,
-                            rules,
-                            state.partition.keys_known_end(),
-                            clock(coordinators),
-                        )
-                    })
-                    .map_err(|uncached| read.records().rest_from(uncached)),
-            };
-            let (batches, Waits { delayed, keys }) = match looked {
-                Ok(looked) => looked.map_err(|_| ErrorCode::KafkaStorageError)?,
-                Err(uncached) => {
-                    missed = Some(uncached);
-                    break;
-                }
-            };
-            if batches.batches.is_empty() {
-                seen = Some(read);
-                break;
-            }
-            state.sizes = batches.sizes();
-            decoded += keys.len().max(delayed.len());
-            let before = acquisition.ranges().last().map(|range| range.last);
-            let found =
-                ReadRecords { from, batches: &batches.batches, delayed: &delayed, keys: &keys };
-            state.partition.acquire(found, acquisition, &rules.partition, now_ms);
-            let is_new = |range: &&Acquired| before.is_none_or(|before| range.last > before);
-            let mut new = acquisition.ranges().iter().filter(is_new);
-            if let (Some(first), Some(last)) = (new.next(), acquisition.ranges().last()) {
-                let first = before.map_or(first.first, |before| first.first.max(before.plus(1)));
-                sent_last =
-                    batches.batches.iter().map(|batch| batch.last).find(|end| *end >= last.last);
-                for part in
-                    batches.parts(read.records(), (first, last.last), &mut state.places, pages)
-                {
-                    left_bytes = left_bytes.saturating_sub(part.len());
-                    records.push(part);
-                }
-            }
-        }
-        self.write_changes(coordinators, &mut state);
-        if let Some(missed) = missed.filter(|_| records.is_empty()) {
-            return Ok(Err(missed));
-        }
-        let acquired = acquisition.ranges().to_vec();
-        let was_costly = decoded >= DECODED_MAX;
-        let fetched = Fetched { records, acquired, seen, has_more, was_costly };
-        self.hosted.traffic.add(Count::BytesOut, fetched.len());
-        Ok(Ok(fetched))
-    }
-
-    fn read(
-        &self,
-        replicas: &Replicas,
-        image: &Image,
-        rules: &GroupRules,
-        from: Offset,
-        limits: ReadLimits,
-    ) -> Result<FetchedRecords, ErrorCode> {
-        let wanted = Wanted {
-            topic: TopicRef::Id(self.key.topic_id),
-            partition: self.key.partition,
-            current_leader_epoch: self.leader_epoch.0,
-            fetch_offset: from.0,
-            last_fetched_epoch: -1,
-            log_start_offset: -1,
-            max_bytes: limits.max_bytes,
-            watch: None,
-        };
-        let reading = Reading {
-            who: Who::Consumer { rack: None },
-            isolation: rules.isolation,
-            image,
-            now_ms: replicas.node.clock.monotonic_ms(),
-            is_rack_aware: false,
-        };
-        replicas.read(&self.hosted, &wanted, &reading, limits).map_err(|error| match error {
-            ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch => {
-                ErrorCode::NotLeaderOrFollower
-            }
-            error => error,
-        })
-    }
-
     /// Handles the acknowledgements of a member. `Some` if they are being stored.
     pub(crate) fn acknowledge(
         self: &Arc<Self>,
         coordinators: &Arc<Coordinators>,
         rules: &GroupRules,
-        member: Member,
+        (member, manner): (Member, Manner<'_>),
         batches: &[Acknowledgement<'_>],
     ) -> Result<Option<Pending>, ErrorCode> {
         let now_ms = coordinators.node.clock.monotonic_ms();
@@ -389,7 +240,7 @@ impl LivePartition {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let acknowledged =
-            state.partition.acknowledge(member, batches, &rules.partition, now_ms)?;
+            state.partition.acknowledge_in(manner, member, batches, &rules.partition, now_ms)?;
         let Acknowledged::After(write) = acknowledged else { return Ok(None) };
         let (stored, pending) = oneshot::channel();
         state.acknowledging.push((write, stored));
@@ -402,6 +253,36 @@ impl LivePartition {
     pub(crate) fn take_back(&self, member: Member, first: Offset, last: Offset) {
         if let Ok(mut state) = self.lock() {
             state.partition.take_back(member, first, last);
+        }
+    }
+
+    /// Releases records that were locked only to see that they are there.
+    pub(crate) fn put_back(&self, member: Member, acquired: &[Acquired]) {
+        if let Ok(mut state) = self.lock() {
+            acquired
+                .iter()
+                .for_each(|range| state.partition.take_back(member, range.first, range.last));
+            state.wake_if_available();
+        }
+    }
+
+    /// See [`SharePartition::prolong`].
+    pub(crate) fn prolong(
+        &self,
+        member: Member,
+        offsets: (Offset, Offset),
+        until_ms: MonotonicMs,
+        company: Company,
+    ) {
+        if let Ok(mut state) = self.lock() {
+            state.partition.prolong(member, offsets, until_ms, company);
+        }
+    }
+
+    /// A worker without a session uses the partition, and will soon come again.
+    pub(crate) fn keep_open(&self, now_ms: MonotonicMs) {
+        if let Ok(mut state) = self.lock() {
+            state.kept_until_ms = now_ms + KEPT_OPEN_MS;
         }
     }
 
@@ -427,9 +308,10 @@ impl LivePartition {
         coordinators: &Arc<Coordinators>,
         rules: &GroupRules,
         member: Member,
+        end: fn(&mut SharePartition, Member, &ShareSettings),
     ) {
         if let Ok(mut state) = self.lock() {
-            state.partition.on_session_end(member, &rules.partition);
+            end(&mut state.partition, member, &rules.partition);
             state.wake_if_available();
             self.write_changes(coordinators, &mut state);
         }
@@ -447,9 +329,11 @@ impl LivePartition {
     fn leave_if_retired(self: &Arc<Self>, coordinators: &Coordinators) {
         let is_idle = |state: &State| {
             state.is_retired
-                && !state.is_write_due
-                && !state.partition.is_writing()
-                && !state.writes_dead_letters
+                && !(state.is_write_due
+                    || state.partition.is_writing()
+                    || state.writes_dead_letters)
+                && state.kept_until_ms < coordinators.node.clock.monotonic_ms()
+                && !state.partition.has_locks()
         };
         if self.lock().is_ok_and(|state| is_idle(&state)) {
             coordinators.share_groups.partitions.remove(self);
@@ -507,7 +391,7 @@ impl LivePartition {
         self.write_changes(coordinators, &mut state);
     }
 
-    pub(super) fn key(&self) -> &ShareKeyOf {
+    pub(crate) fn key(&self) -> &ShareKeyOf {
         &self.key
     }
 
@@ -518,19 +402,6 @@ impl LivePartition {
     /// When the next lock may end.
     pub(crate) fn next_deadline_ms(&self) -> Option<MonotonicMs> {
         self.lock().ok()?.partition.next_deadline_ms()
-    }
-
-    /// Also tells the partition how far it may read ahead now.
-    fn lock_for_fetch(
-        &self,
-        coordinators: &Coordinators,
-    ) -> Result<parking_lot::MutexGuard<'_, State>, ErrorCode> {
-        let shares = &coordinators.share_groups;
-        let count = shares.partitions.count();
-        let mut state = self.lock()?;
-        let bytes_max = shares.memory.bytes_max(state.memory.bytes(), count);
-        state.partition.set_bytes_max(bytes_max);
-        Ok(state)
     }
 
     fn lock(&self) -> Result<parking_lot::MutexGuard<'_, State>, ErrorCode> {

@@ -62,6 +62,24 @@ impl SharePartitions {
         (Arc::clone(&new), live.insert(key.clone(), new))
     }
 
+    /// The share partition, if it is open.
+    pub(crate) fn find(&self, key: &ShareKeyOf) -> Option<Arc<LivePartition>> {
+        self.live.lock().get(key).cloned()
+    }
+
+    /// Closes a share partition whose stored state was replaced or deleted.
+    pub(crate) fn reload(&self, key: &ShareKeyOf) {
+        let removed = self.live.lock().remove(key);
+        removed.inspect(|partition| partition.close());
+    }
+
+    /// All of them, in the order of their keys.
+    pub(crate) fn all(&self) -> Vec<Arc<LivePartition>> {
+        let mut all = Vec::from_iter(self.live.lock().values().cloned());
+        all.sort_by(|one, other| one.key().cmp(other.key()));
+        all
+    }
+
     pub(super) fn count(&self) -> usize {
         self.live.lock().len()
     }

@@ -10,11 +10,11 @@ use std::time::Duration;
 use kalda_coordinator::Caller;
 use kalda_coordinator::ShardRequest;
 use kalda_coordinator::share::{
-    DeleteShareState, Deliveries, InitializeShareState, ReadShareState, ReadShareSummary,
+    DeleteShareState, Deliveries, Due, InitializeShareState, ReadShareState, ReadShareSummary,
     ShareKeyOf, ShareStateShard, StateBatch, StoredShareState, WriteShareState, encode_marks,
     exact_batches,
 };
-use kalda_extensions::state::queue::{Marks, Progress};
+use kalda_extensions::state::queue::{Marks, Outcomes, Progress};
 use kalda_model::TopicId;
 use kalda_model::{BrokerId, Offset};
 use kalda_protocol::ErrorCode;
@@ -120,6 +120,15 @@ pub(crate) fn from_wire(offset: i64) -> Option<Offset> {
     (offset >= 0).then_some(Offset(offset))
 }
 
+/// A coordinator of an earlier release says nothing, which means that all records are due and needed.
+pub(crate) fn due(summary: &summary::PartitionResult) -> Due {
+    Due {
+        later: summary.kalda_not_due,
+        first: summary.kalda_first_due.max(summary.start_offset),
+        needed_from: summary.kalda_needed_from,
+    }
+}
+
 impl StateRequest for InitializeShareState {
     type Value = ();
 
@@ -181,6 +190,7 @@ impl StateRequest for ReadShareState {
                 start: from_wire(state.start_offset),
                 batches: batches.map_err(|_| ErrorCode::UnknownServerError)?,
                 marks: Marks::decode(&state.kalda_marks).unwrap_or_default(),
+                outcomes: Outcomes::decode(&state.kalda_outcomes),
             },
             done: -1,
             ..StoredShareState::default()
@@ -222,6 +232,7 @@ impl StateRequest for ReadShareSummary {
             done: state.delivery_complete_count,
             failed: state.kalda_failed,
             first_failed: state.kalda_first_failed,
+            due: due(&state),
         }))
     }
 }
@@ -291,6 +302,7 @@ fn write_request(writes: &[WriteShareState]) -> write::WriteShareGroupStateReque
             delivery_complete_count: write.done,
             state_batches: write.batches.iter().map(|batch| (*batch).into()).collect(),
             kalda_marks: encode_marks(write.marks.as_ref()),
+            kalda_outcomes: write.outcomes.encode().into(),
         });
     }
     let topic = |(topic_id, partitions)| write::WriteStateData { topic_id, partitions };

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use kalda_coordinator::share::partition::ShareSettings as PartitionSettings;
-use kalda_extensions::state::queue::Pauses;
+use kalda_extensions::state::queue::{PAUSED, Pauses, RATE};
 use kalda_metadata::config::ShareStart;
 use kalda_metadata::{ConfigResource, Image, ResourceType};
 use kalda_model::Offset;
@@ -19,7 +19,7 @@ pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 pub(super) const DEAD_LETTERS: i16 = 2;
 
 /// The settings of one group.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) struct GroupRules {
     pub(crate) partition: PartitionSettings,
     /// `share.auto.offset.reset`.
@@ -32,6 +32,10 @@ pub(crate) struct GroupRules {
     pub(crate) has_delayed_records: bool,
     /// `errors.deadletterqueue.copy.record.enable`.
     pub(crate) copies_dead_letters: bool,
+    /// `kalda.share.paused`.
+    pub(crate) is_paused: bool,
+    /// `kalda.share.jobs.per.second`.
+    pub(crate) rate: Option<f64>,
 }
 
 /// The rules of the groups that were used since the last change of the metadata, and the end of the
@@ -66,11 +70,12 @@ impl GroupRules {
             text(name).is_some_and(|text| text.eq_ignore_ascii_case(value))
         };
         let start = text("share.auto.offset.reset").unwrap_or("latest");
-        let deliveries_max = numbers.delivery_count_limit.of(image, group);
+        let deliveries_max = numbers.delivery_count_limit.of_share_group(image, group);
+        let is_queue = image.is_queue(group);
         let is_committed = text("share.isolation.level") == Some("read_committed");
         Self {
             partition: PartitionSettings {
-                lock_ms: numbers.record_lock_duration_ms.of(image, group),
+                lock_ms: numbers.record_lock_duration_ms.of_share_group(image, group),
                 deliveries_max: i16::try_from(deliveries_max).unwrap_or(i16::MAX),
                 unfinished_max: numbers.partition_max_record_locks.of(image, group).into(),
                 has_dead_letters: dead_letter_topic(image, group).is_some(),
@@ -82,6 +87,7 @@ impl GroupRules {
                     .unwrap_or_default(),
                 is_ordered: is("kalda.share.order.by.key", "true"),
                 stores_marks: super::stores_marks(image),
+                is_queue,
             },
             start: ShareStart::named(start).unwrap_or(ShareStart::Latest),
             isolation: match is_committed {
@@ -89,7 +95,10 @@ impl GroupRules {
                 false => Isolation::ReadUncommitted,
             },
             may_renew: !is("share.renew.acknowledge.enable", "false"),
-            has_delayed_records: is("kalda.share.deliver.at.enable", "true"),
+            has_delayed_records: text("kalda.share.deliver.at.enable")
+                .map_or(is_queue, |text| text.eq_ignore_ascii_case("true")),
+            is_paused: is(PAUSED, "true"),
+            rate: text(RATE).and_then(|text| text.parse().ok()).filter(|rate| *rate > 0.0),
             copies_dead_letters: is("errors.deadletterqueue.copy.record.enable", "true"),
         }
     }

@@ -4,12 +4,13 @@
 //! A session belongs to the connection that created it. When the connection ends, the member loses
 //! its records at once, and others can get them.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use indexmap::IndexSet;
-use kalda_coordinator::share::ShareKeyOf;
-use kalda_coordinator::share::partition::Member;
+use kalda_coordinator::share::partition::{Member, SharePartition};
+use kalda_coordinator::share::{Pace, ShareKeyOf};
+use kalda_env::Rng;
 use kalda_model::TopicId;
 use kalda_protocol::ErrorCode;
 use parking_lot::Mutex;
@@ -45,6 +46,7 @@ struct Session {
     partitions: IndexSet<Partition>,
     /// The partition that comes first in the next response, so that each gets its turn.
     first: usize,
+    pace: Arc<Mutex<Pace>>,
 }
 
 /// A session while a request uses it.
@@ -53,6 +55,8 @@ pub(crate) struct Opened {
     pub(crate) number: Member,
     /// The partitions to fetch from, in the order of this request.
     pub(crate) partitions: Vec<Partition>,
+    /// `None` without a session.
+    pub(crate) pace: Option<Arc<Mutex<Pace>>>,
 }
 
 /// The changes of a request to the partitions of its session.
@@ -80,9 +84,32 @@ struct Sessions {
     next_id: u64,
 }
 
+impl Sessions {
+    /// Zero stands for no holder in a request.
+    fn take_number(&mut self) -> Member {
+        self.next_number = self.next_number.wrapping_add(1).max(1);
+        Member(self.next_number)
+    }
+}
+
 impl ShareSessions {
-    pub(super) fn new(max: usize) -> Self {
-        Self { max, all: Mutex::default() }
+    pub(super) fn new(max: usize, rng: &dyn Rng) -> Self {
+        // A receipt has such a number, and must not fit a job of another broker, or of this one after a restart.
+        let next_number = rng.below(u32::MAX.into()) as u32;
+        Self { max, all: Mutex::new(Sessions { next_number, ..Sessions::default() }) }
+    }
+
+    /// A new holder of records in these partitions, without a session.
+    pub(crate) fn open_once(&self, mut partitions: Vec<Partition>) -> Opened {
+        let number = self.all.lock().take_number();
+        let first = (number.0 as usize).checked_rem(partitions.len()).unwrap_or(0);
+        partitions.rotate_left(first);
+        Opened { number, partitions, pace: None }
+    }
+
+    /// The groups that have a session.
+    pub(super) fn groups(&self) -> HashSet<Arc<str>> {
+        self.all.lock().by_member.keys().map(|member| Arc::clone(&member.group)).collect()
     }
 
     /// Finds or creates the session of a request, and applies its changes.
@@ -98,15 +125,15 @@ impl ShareSessions {
             if all.by_member.len() >= self.max && !all.by_member.contains_key(member) {
                 return Err(ErrorCode::ShareSessionLimitReached);
             }
-            let known = all.by_member.get(member).map(|session| session.number);
-            let number = known.unwrap_or_else(|| {
-                all.next_number = all.next_number.wrapping_add(1);
-                Member(all.next_number)
-            });
+            let known = all
+                .by_member
+                .get(member)
+                .map(|session| (session.number, Arc::clone(&session.pace)));
+            let (number, pace) = known.unwrap_or_else(|| (all.take_number(), Arc::default()));
             let id = SessionId(all.next_id);
             all.next_id += 1;
             let partitions = IndexSet::new();
-            let session = Session { id, number, next_epoch: 1, partitions, first: 0 };
+            let session = Session { id, number, next_epoch: 1, partitions, first: 0, pace };
             all.by_member.insert(member.clone(), session);
             let mut of_connection = of_connection.0.lock();
             of_connection.retain(|(known, _)| known != member);
@@ -129,7 +156,7 @@ impl ShareSessions {
             partitions.rotate_left(first);
             session.first = first + 1;
         }
-        Ok(Opened { number: session.number, partitions })
+        Ok(Opened { number: session.number, partitions, pace: Some(Arc::clone(&session.pace)) })
     }
 
     /// Whether a member of the group has a session.
@@ -152,14 +179,19 @@ impl ShareSessions {
     }
 }
 
-/// Ends the session of a member: its records are available for others. Without `id`, it ends any.
+/// Ends the session of a member: its records are available for others. Without `id`, the member has asked for it.
 pub(crate) fn end(coordinators: &Arc<Coordinators>, member: &MemberOf, id: Option<SessionId>) {
     let shares = &coordinators.share_groups;
     let Some((number, has_others)) = shares.sessions.remove(member, id) else { return };
     let rules = GroupRules::of(coordinators, &coordinators.node.image(), &member.group);
+    let end = if id.is_none() {
+        SharePartition::on_session_closed
+    } else {
+        SharePartition::on_session_end
+    };
     // The member may have records of partitions that it has removed from its session.
     for partition in shares.partitions.of_group(&member.group) {
-        partition.on_session_end(coordinators, &rules, number);
+        partition.on_session_end(coordinators, &rules, number, end);
         if !has_others {
             partition.retire(coordinators);
         }

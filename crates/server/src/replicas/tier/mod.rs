@@ -61,6 +61,7 @@ pub(crate) use work::{Counts, Usage};
 use crate::cluster::Cluster;
 use crate::config::settings::TierSettings;
 use crate::node::Node;
+use crate::replicas::holds::Retention;
 use crate::replicas::replication_quotas::SharedQuota;
 use catalogs::Catalogs;
 use diskless::Diskless;
@@ -94,6 +95,7 @@ pub(crate) struct Tier {
     absent: absent::Absent,
     loads: Loads,
     erasures: erase::Erasures,
+    retention: Retention,
     pub(crate) ledger: Ledger,
     pub(crate) diskless: Diskless,
     copies: Semaphore,
@@ -168,6 +170,7 @@ impl Tier {
             absent: absent::Absent::default(),
             loads: Loads::new(node, &settings.cache),
             erasures: erase::Erasures::default(),
+            retention: Retention::default(),
             ledger: Ledger::default(),
             diskless: Diskless::new(node, &settings),
             copies: Semaphore::new(COPIES),

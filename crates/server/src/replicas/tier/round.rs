@@ -185,6 +185,7 @@ pub(super) fn survey(
     let (deletes_all, delay) = (hosted.deletes_tier(), removal::Delay::of(tier, hosted)?);
     let (is_own, is_refused) = (tier.ownership.is_own(), tier.ownership.refusal().is_some());
     let copies_fail = tier.ledger.copy_error(key_of(hosted)).is_some();
+    let held = tier.retention.spares_from(&tier.node, hosted);
     let catalog = metadata.catalog.lock();
     let segments = catalog.of(key_of(hosted));
     let (usage, due, has_moved) = hosted.try_log(|log, state| {
@@ -195,7 +196,7 @@ pub(super) fn survey(
             let end = segments.tiered_end(Lineage::of(log), log.local_start_offset());
             log.set_tiered_end(end.or(passed));
             if leads && !is_refused {
-                expire(segments, log, state, now_ms)?;
+                expire(segments, log, state.high_watermark().min(held), now_ms)?;
                 // KAFKA-19952: retention does not wait for a store that takes no copies.
                 if copies_fail && log.log_start_offset() >= log.local_start_offset() {
                     log.delete_records_before(
@@ -244,7 +245,7 @@ pub(super) fn survey(
 fn expire(
     segments: &PartitionTier,
     log: &mut Log,
-    state: &Partition,
+    end: kalda_model::Offset,
     now_ms: kalda_model::WallMs,
 ) -> Result<(), StorageError> {
     let config = log.config();
@@ -254,7 +255,7 @@ fn expire(
     };
     let local = Local {
         start: log.local_start_offset(),
-        high_watermark: state.high_watermark(),
+        high_watermark: end,
         untiered_bytes: log.untiered().bytes,
     };
     let start = segments.plan_start(Lineage::of(log), local, retention, now_ms);

@@ -1,17 +1,23 @@
 //! CreatePartitions (key 37, v0–3): adds partitions to a topic. The controller decides it.
 
+use std::sync::Arc;
+
 use kalda_controller::Decision;
-use kalda_metadata::Image;
+use kalda_extensions::state::queue::ORDER_BY_KEY;
+use kalda_metadata::{ConfigResource, Image, ResourceType, TopicImage};
 use kalda_model::CollectTree as _;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
 
+use super::share_group_offsets::has_finished;
 use crate::cluster::quorum::{ControllerRequest, Deciding};
+use crate::cluster::security::ListenerKind;
 use crate::requests::authorization::take_refused;
 use crate::requests::broker::Broker;
-use crate::requests::controlled::Controlled;
+use crate::requests::controlled::{Controlled, OwnPart};
+use crate::requests::dispatch::RequestContext;
 
 /// From this version on, clients know THROTTLING_QUOTA_EXCEEDED (KIP-599).
 const STRICT_QUOTA: i16 = 3;
@@ -53,6 +59,36 @@ impl ControllerRequest for CreatePartitionsRequest {
 }
 
 impl Controlled for CreatePartitionsRequest {
+    /// The next job of a key would go to another partition, and overtake those that wait. Only brokers know of jobs.
+    async fn take_own_part(&mut self, cx: &RequestContext) -> OwnPart<CreatePartitionsResponse> {
+        let (image, mut results) = (cx.broker.node.image(), Vec::new());
+        for asked in self.topics.iter().filter(|_| cx.place == ListenerKind::Clients) {
+            let grows = |topic: &&Arc<TopicImage>| {
+                usize::try_from(asked.count).is_ok_and(|count| count > topic.partitions.len())
+            };
+            let Some(topic) = image.topics.by_name(&asked.name).filter(grows) else { continue };
+            for queue in image.queues_of(topic).filter(|queue| is_ordered(&image, queue)) {
+                if !has_finished(&cx.broker, queue, topic).await {
+                    let text = format!(
+                        "The queue {queue} orders its jobs by key, and has unfinished ones. With more partitions, later jobs would overtake them. Stop the producers until `kalda queue describe` shows none."
+                    );
+                    results.push(refusal(&asked.name, ErrorCode::PolicyViolation, &text));
+                    break;
+                }
+            }
+        }
+        self.topics.retain(|topic| results.iter().all(|refused| refused.name != topic.name));
+        match (results.is_empty(), CreatePartitionsResponse { results, ..Default::default() }) {
+            (true, _) => OwnPart::None,
+            (false, own) if self.topics.is_empty() => OwnPart::All(own),
+            (false, own) => OwnPart::Some(own),
+        }
+    }
+
+    fn add_own_part(response: &mut CreatePartitionsResponse, own: CreatePartitionsResponse) {
+        response.results.extend(own.results);
+    }
+
     async fn settle(
         &self,
         mut response: CreatePartitionsResponse,
@@ -79,6 +115,14 @@ impl Controlled for CreatePartitionsRequest {
         }
         response
     }
+}
+
+fn is_ordered(image: &Image, queue: &str) -> bool {
+    let group = ConfigResource { kind: ResourceType::Group, name: queue.into() };
+    image
+        .configs
+        .value(&group, ORDER_BY_KEY)
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 fn refusal(topic: &str, error: ErrorCode, message: &str) -> CreatePartitionsTopicResult {

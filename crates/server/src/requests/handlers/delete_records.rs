@@ -14,6 +14,7 @@ use kalda_protocol::messages::delete_records::{
 };
 
 use crate::config::settings::InternalTopic;
+use crate::coordinators::shares::holds;
 use crate::replicas::tier::tiered_topics;
 use crate::requests::changes;
 use crate::requests::dispatch::{Handle, RequestContext};
@@ -33,6 +34,11 @@ impl Handle for DeleteRecordsRequest {
                 true => Err(ErrorCode::PolicyViolation),
                 false => delete(cx, &topic.name, it.partition_index, it.offset),
             }));
+        }
+        for Deleted { hosted, .. } in deleted.iter().flatten() {
+            if let Some(topic) = image.topics.by_id(hosted.topic_id) {
+                holds::on_removed(&cx.broker.coordinators, &image, topic, hosted.index).await;
+            }
         }
         // The new start offsets must be durable before the response.
         let unwritten = cx.broker.replicas.housekeeper.write_log_starts(&cx.broker.node).await;

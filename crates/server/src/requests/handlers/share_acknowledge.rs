@@ -1,7 +1,9 @@
 //! ShareAcknowledge (key 79, v1–2, KIP-932): a member of a share group acknowledges records without a
 //! fetch. v2 adds renewed locks (KIP-1222).
+//!
+//! Kalda adds acknowledgements of a holder without a session, which can have a delay and a reason.
 
-use kalda_coordinator::share::partition::{Acknowledgement, Member};
+use kalda_coordinator::share::partition::{Acknowledgement, Manner, Member};
 use kalda_metadata::Image;
 use kalda_model::Offset;
 use kalda_protocol::ErrorCode;
@@ -12,8 +14,11 @@ use kalda_protocol::messages::share_acknowledge::{
 use kalda_security::Operation;
 
 use super::share_fetch::member;
+use crate::coordinators::shares::pacing::{Pacing, Progress};
 use crate::coordinators::shares::partition::Pending;
-use crate::coordinators::shares::sessions::{self, Changes, FINAL, INITIAL, MemberOf, Partition};
+use crate::coordinators::shares::sessions::{
+    self, Changes, FINAL, INITIAL, MemberOf, Opened, Partition,
+};
 use crate::coordinators::shares::{GroupRules, serves_share_groups};
 use crate::requests::dispatch::{Handle, RequestContext};
 
@@ -21,6 +26,13 @@ use crate::requests::dispatch::{Handle, RequestContext};
 const RENEW: i8 = 4;
 
 impl Handle for ShareAcknowledgeRequest {
+    const MAY_OVERLAP: bool = true;
+
+    /// The requests of a session have an order.
+    fn is_in_line(&self, _version: i16) -> bool {
+        self.kalda_holder == 0
+    }
+
     async fn handle(self, cx: &RequestContext) -> ShareAcknowledgeResponse {
         serve(self, cx).await.unwrap_or_else(|error| ShareAcknowledgeResponse {
             error_code: error.code(),
@@ -43,11 +55,22 @@ async fn serve(
         return Err(ErrorCode::InvalidShareSessionEpoch);
     }
     let sessions = &cx.broker.coordinators.share_groups.sessions;
-    let opened = sessions.open(&cx.peer.share_sessions, &member, epoch, Changes::default())?;
+    let opened = match request.kalda_holder {
+        0 => sessions.open(&cx.peer.share_sessions, &member, epoch, Changes::default())?,
+        holder => {
+            Opened { number: Member(holder.cast_unsigned()), partitions: Vec::new(), pace: None }
+        }
+    };
+    let manner = Manner {
+        is_closing: epoch == FINAL,
+        is_strict: opened.pace.is_none(),
+        delay_ms: Some(request.kalda_delay_ms).filter(|ms| *ms >= 0),
+        reason: Some(request.kalda_reason.as_str()).filter(|reason| !reason.is_empty()),
+    };
     let acks = request.topics.iter().flat_map(acks).collect();
-    let begun = begin_all(cx, &member, opened.number, acks, request.is_renew_ack).await;
+    let begun = begin_all(cx, &member, (&opened, manner), acks, request.is_renew_ack).await;
     let acknowledged = finish(begun).await;
-    if epoch == FINAL {
+    if epoch == FINAL && opened.pace.is_some() {
         sessions::end(&cx.broker.coordinators, &member, None);
     }
     let image = cx.broker.node.image();
@@ -93,6 +116,18 @@ pub(super) struct AckOf {
     pub(super) batches: Vec<(i64, i64, Vec<i8>)>,
 }
 
+impl AckOf {
+    /// The number of records that the member no longer has afterwards.
+    fn finished(&self) -> i64 {
+        let count = |(first, last, types): &(i64, i64, Vec<i8>)| match types[..] {
+            [RENEW] => 0,
+            [_] => last.saturating_sub(*first).clamp(0, i32::MAX.into()) + 1,
+            _ => types.iter().filter(|kind| **kind != RENEW).count() as i64,
+        };
+        self.batches.iter().map(count).sum()
+    }
+}
+
 fn acks(topic: &AcknowledgeTopic) -> Vec<AckOf> {
     let of =
         |partition: &kalda_protocol::messages::share_acknowledge::AcknowledgePartition| AckOf {
@@ -115,7 +150,7 @@ pub(super) type Begun = Vec<(Partition, Result<Option<Pending>, ErrorCode>)>;
 pub(super) async fn begin_all(
     cx: &RequestContext,
     member: &MemberOf,
-    number: Member,
+    (opened, manner): (&Opened, Manner<'_>),
     acks: Vec<AckOf>,
     is_renewal: bool,
 ) -> Begun {
@@ -123,8 +158,16 @@ pub(super) async fn begin_all(
     let rules = GroupRules::of(&cx.broker.coordinators, &image, &member.group);
     let mut begun = Begun::new();
     for ack in &acks {
-        let begins = begin(cx, &image, &rules, member, number, ack, is_renewal).await;
+        let begins =
+            begin(cx, &image, &rules, member, (opened.number, manner), ack, is_renewal).await;
         begun.push((ack.partition, begins));
+    }
+    if let Some(pace) =
+        opened.pace.as_ref().filter(|_| rules.partition.is_queue && !acks.is_empty())
+    {
+        let now_ms = cx.broker.node.clock.monotonic_ms();
+        pace.lock().on_acknowledged(acks.iter().map(|ack| (ack.partition, ack.finished())), now_ms);
+        Pacing::prolong(&cx.broker.coordinators, member, opened, &rules, Progress::Acknowledged);
     }
     begun
 }
@@ -149,7 +192,7 @@ async fn begin(
     image: &Image,
     rules: &GroupRules,
     member: &MemberOf,
-    number: Member,
+    holder: (Member, Manner<'_>),
     ack: &AckOf,
     is_renewal: bool,
 ) -> Result<Option<Pending>, ErrorCode> {
@@ -174,7 +217,7 @@ async fn begin(
             types,
         })
         .collect();
-    live.acknowledge(&cx.broker.coordinators, rules, number, &batches)
+    live.acknowledge(&cx.broker.coordinators, rules, holder, &batches)
 }
 
 /// The leader of a partition that this broker does not lead.

@@ -10,7 +10,7 @@ use kalda_coordinator::share::{
     ReadShareSummary, ShareGroupTopics, ShareKeyOf, ShareStateInitialized, ShareTopic, ShareTopics,
 };
 use kalda_extensions::state::queue::Progress;
-use kalda_metadata::Image;
+use kalda_metadata::{Image, TopicImage};
 use kalda_model::{CollectTree as _, LeaderEpoch, Offset, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_share_group_offsets::{
@@ -38,6 +38,7 @@ use crate::node::in_order::in_order;
 use crate::requests::broker::Broker;
 use crate::requests::changes::offsets;
 use crate::requests::dispatch::{Handle, RequestContext};
+use crate::requests::queues;
 
 impl Handle for DescribeShareGroupOffsetsRequest {
     fn normalize(&mut self, _version: i16, _: &Image) {
@@ -163,6 +164,7 @@ async fn describe_partition(
         start_offset: persister::wire(start),
         leader_epoch: state.leader_epoch,
         lag,
+        kalda_not_due: state.due.later.min(lag).max(0),
         error_message: None,
         kalda_unread_start: persister::wire(state.deliveries.start.filter(|_| start.is_none())),
         ..DescribeShareGroupOffsetsResponsePartition::default()
@@ -278,7 +280,12 @@ async fn alter(
                 None => Err(ErrorCode::UnknownTopicOrPartition),
             };
             let broker = Arc::clone(&cx.broker);
-            async move { persister::ask(&broker.coordinators, request?).await }
+            async move {
+                let request = request?;
+                persister::ask(&broker.coordinators, request.clone()).await?;
+                queues::reload(&broker, request.key).await;
+                Ok(())
+            }
         });
         for (partition, altered) in topic.partitions.iter().zip(results.await) {
             let (name, index) = (&topic.topic_name, partition.partition_index);
@@ -383,7 +390,11 @@ async fn delete_states(
     });
     let deleted = in_order(keys, |key| {
         let broker = Arc::clone(broker);
-        async move { persister::ask(&broker.coordinators, DeleteShareState { key }).await }
+        async move {
+            persister::ask(&broker.coordinators, DeleteShareState { key: key.clone() }).await?;
+            queues::reload(&broker, key).await;
+            Ok(())
+        }
     });
     deleted.await.into_iter().collect()
 }
@@ -401,4 +412,18 @@ pub(super) async fn delete_all(cx: &RequestContext, group: &str) -> Result<(), E
         delete_states(&cx.broker, group, topic).await?;
     }
     Ok(())
+}
+
+/// Whether a group has finished all records of a topic that it has begun to read. `false` if that is not known.
+pub(super) async fn has_finished(broker: &Arc<Broker>, group: &str, topic: &TopicImage) -> bool {
+    let finished = in_order(topic.partitions.keys(), |partition| {
+        let (broker, name) = (Arc::clone(broker), Arc::clone(&topic.name));
+        let key = ShareKeyOf { group: group.to_owned(), topic_id: topic.id, partition: *partition };
+        async move {
+            describe_partition(&broker, &name, key)
+                .await
+                .is_ok_and(|it| it.lag == 0 || it.start_offset < 0)
+        }
+    });
+    finished.await.into_iter().all(|is_finished| is_finished)
 }

@@ -10,7 +10,7 @@ use kalda_coordinator::share::{
     DeleteShareState, InitializeShareState, ReadShareState, ReadShareSummary, ShareKeyOf,
     StateBatch, StoredShareState, WriteShareState, encode_marks,
 };
-use kalda_extensions::state::queue::{Marks, Progress};
+use kalda_extensions::state::queue::{Marks, Outcomes, Progress};
 use kalda_model::TopicId;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::{
@@ -114,6 +114,7 @@ impl Handle for read::ReadShareGroupStateRequest {
                 start_offset: wire(state.deliveries.start),
                 state_batches,
                 kalda_batches,
+                kalda_outcomes: state.deliveries.outcomes.encode().into(),
                 kalda_marks: encode_marks(
                     Some(&state.deliveries.marks).filter(|marks| **marks != Marks::default()),
                 ),
@@ -144,6 +145,7 @@ impl Handle for write::WriteShareGroupStateRequest {
                 done: asked.delivery_complete_count,
                 batches,
                 marks: Marks::decode(&asked.kalda_marks),
+                outcomes: Outcomes::decode(&asked.kalda_outcomes),
             });
             (asked.partition, request.map_err(|_| ErrorCode::InvalidRequest))
         };
@@ -202,6 +204,9 @@ impl Handle for summary::ReadShareGroupStateSummaryRequest {
                 delivery_complete_count: state.done,
                 kalda_failed: state.failed,
                 kalda_first_failed: state.first_failed,
+                kalda_not_due: state.due.later,
+                kalda_first_due: state.due.first,
+                kalda_needed_from: state.due.needed_from,
             }
         };
         let topic = |(topic_id, partitions): (_, Vec<_>)| {

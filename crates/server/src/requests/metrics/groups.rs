@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kalda_coordinator::{AssignedTopic, GroupSummary};
+use kalda_extensions::state::queue::FAILED_HELD_MS;
 use kalda_inspect::lag::{Next, Threshold, Total};
 use kalda_metadata::{ConfigResource, Image, ResourceType, TopicImage};
 use kalda_metrics::{Family, Labels, Page, Value};
@@ -63,6 +64,7 @@ impl Groups {
         let (summaries, left_out) = summaries(broker, image);
         let (starts, failed) = shares::starts(broker, image, &lags.peers, &summaries).await;
         let mut seen = Self { left_out, ..Self::default() };
+        let ids = Vec::from_iter(summaries.iter().map(|(id, _)| id.to_string()));
         for (at, (id, summary)) in summaries.into_iter().enumerate() {
             let reading =
                 reading(image, &summary, |topic, index| starts.get(&(at, topic, index)).copied());
@@ -80,6 +82,9 @@ impl Groups {
             let retention_ms =
                 Some(TopicSettings::resolve(image, sources, &source.name, wide).log.retention_ms)
                     .filter(|ms| *ms >= 0);
+            let is_held = image.queues_of(topic).any(|queue| queue == ids[group]);
+            let retention_ms =
+                retention_ms.map(|ms| if is_held { ms.max(FAILED_HELD_MS) } else { ms });
             seen.failed.push(Failed { position: seen.positions.len(), count, retention_ms });
             seen.positions.push(Position::new(labels, (source.id, index), Some(next)));
         }

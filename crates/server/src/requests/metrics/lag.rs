@@ -18,8 +18,7 @@ use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use kalda_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use kalda_records::{BATCH_OVERHEAD, BatchHeader};
-use kalda_storage::ReadOptions;
+use kalda_records::BatchHeader;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
@@ -312,7 +311,7 @@ impl Remembered {
                     && reads_left > 0
                 {
                     reads_left -= 1;
-                    exact = timestamp_at(hosted, offset, Offset(end));
+                    exact = hosted.timestamp_at(offset, Offset(end));
                 }
                 if let Some(exact) = exact
                     && of_last.is_none()
@@ -370,16 +369,6 @@ fn first_batch(topic: String, topic_id: TopicId, partition: i32, offset: Offset)
     };
     let topics = vec![FetchTopic { topic, topic_id, partitions: vec![partition] }];
     FetchRequest { max_bytes: 1, topics, ..FetchRequest::default() }
-}
-
-/// The timestamp of the batch at `offset`, or of the first one if that was deleted.
-fn timestamp_at(hosted: &HostedPartition, offset: Offset, end: Offset) -> Option<i64> {
-    let one = ReadOptions { max_bytes: 0, upper: end, min_one_batch: true };
-    let slice = hosted.with_log(|log, _| log.read(offset.max(log.local_start_offset()), one));
-    let slice = slice.ok()?.ok()??;
-    let mut header = [0; BATCH_OVERHEAD];
-    slice.file.read_exact_at(&mut header, slice.position).ok()?;
-    timestamp_of(&header)
 }
 
 fn timestamp_of(batch: &[u8]) -> Option<i64> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kalda_coordinator::GroupSummary;
-use kalda_coordinator::share::ShareKeyOf;
+use kalda_coordinator::share::{Due, ShareKeyOf};
 use kalda_inspect::lag::{Next, SHARE_RESET};
 use kalda_metadata::{ConfigResource, Image, ResourceType};
 use kalda_model::{BrokerId, CollectTree as _, TopicId};
@@ -15,12 +15,13 @@ use tokio::task::JoinSet;
 
 use super::lag::PEER_WAIT;
 use crate::cluster::peer::Peers;
+use crate::coordinators::shares::persister;
 use crate::requests::broker::Broker;
 
 /// The index of a group, a topic and a partition.
 type Key = (usize, TopicId, i32);
-/// The start offset and the finished records after it, which are -1 before the first fetch, and the failed records.
-type Stored = (i64, i32, Failed);
+/// The start offset and the finished records after it, which are -1 before the first fetch, what is due, and the failed records.
+type Stored = (i64, i32, Due, Failed);
 type Topics = BTreeMap<TopicId, Vec<PartitionData>>;
 
 /// The failed records of a share group in a partition.
@@ -46,12 +47,12 @@ pub(super) async fn starts(
             match coordinators.shares.leader_of(coordinators, &key.text()) {
                 Ok(leader) if leader == broker.node.id => {
                     let found = coordinators.shares.observe(coordinators, &key.text(), |shard| {
-                        let state = shard.summary(&key).unwrap_or_default();
+                        let state =
+                            shard.summary(&key, broker.node.clock.wall_ms()).unwrap_or_default();
                         let failed = Failed { count: state.failed, first: state.first_failed };
-                        state
-                            .deliveries
-                            .start
-                            .map_or((-1, -1, failed), |start| (start.0, state.done, failed))
+                        state.deliveries.start.map_or((-1, -1, state.due, failed), |start| {
+                            (start.0, state.done, state.due, failed)
+                        })
                     });
                     stored.extend(found.map(|found| ((at, topic_id, partition), found)));
                 }
@@ -74,9 +75,12 @@ pub(super) async fn starts(
     stored.extend(asked.join_all().await.into_iter().flatten());
     let failed = stored.iter().map(|(key, (.., failed))| (*key, *failed));
     let failed = failed.filter(|(_, failed)| failed.count > 0).collect();
-    let next = |(key, (offset, finished, _)): (Key, Stored)| {
+    let next = |(key, (offset, finished, due, _)): (Key, Stored)| {
         if offset >= 0 {
-            return Some((key, Next::At { offset, finished: finished.max(0).into() }));
+            // A record that is not due is no lag, and its age does not count.
+            let (passed, offset) =
+                (offset + i64::from(finished.max(0)) + due.later, due.first.max(offset));
+            return Some((key, Next::At { offset, finished: (passed - offset).max(0) }));
         }
         let resource =
             ConfigResource { kind: ResourceType::Group, name: (*groups[key.0].0).into() };
@@ -111,6 +115,7 @@ async fn ask(
                         (
                             state.start_offset,
                             state.delivery_complete_count,
+                            persister::due(state),
                             Failed { count: state.kalda_failed, first: state.kalda_first_failed },
                         ),
                     )

@@ -1,11 +1,11 @@
-//! `kalda queue failed`, `retry` and `drop`.
+//! `kalda queue failed`, `retry`, `drop` and `cancel`.
 
 use std::sync::Arc;
 
 use clap::Arg;
 use kalda_inspect::queue::{self};
 use kalda_inspect::schemas::Schemas;
-use kalda_operations::queues::{self, Settle, deleted, forgotten, select};
+use kalda_operations::queues::{self, Cancel, Settle, deleted, forgotten, select};
 
 use crate::commands::args::{dry_run, json, number, operand, option, yes};
 use crate::commands::request::end;
@@ -22,11 +22,11 @@ fn terms() -> Arg {
 }
 
 pub(super) fn list_command() -> Command {
-    Command::of_cluster("failed", "Lists the records that a share group has rejected or delivered too often.", list)
+    Command::of_cluster("failed", "Lists the records that a share group has given up on, and why.", list)
         .notes("It exits with 4 if it cannot show all of them. A group with a dead letter topic has its failed records there.")
         .needs("Describe on the group, and Read on its topics")
         .example("queue failed billing")
-        .args([operand("GROUP"), terms(), number("count", "COUNT", "Show at most so many. (default: 1000)").short('c'), json()])
+        .args([operand("QUEUE"), terms(), number("count", "COUNT", "Show at most so many. (default: 1000)").short('c'), json()])
 }
 
 pub(super) fn retry_command() -> Command {
@@ -37,7 +37,7 @@ pub(super) fn retry_command() -> Command {
     )
     .needs("Read on the group and its topics")
     .example("queue retry billing --match key=customer-17")
-    .args([operand("GROUP"), terms(), dry_run(), json()])
+    .args([operand("QUEUE"), terms(), dry_run(), json()])
 }
 
 pub(super) fn drop_command() -> Command {
@@ -48,7 +48,36 @@ pub(super) fn drop_command() -> Command {
     )
     .needs("Read on the group and its topics")
     .example("queue drop billing")
-    .args([operand("GROUP"), terms(), dry_run(), yes(), json()])
+    .args([operand("QUEUE"), terms(), dry_run(), yes(), json()])
+}
+
+pub(super) fn cancel_command() -> Command {
+    Command::of_cluster(
+        "cancel",
+        "Ends the unfinished jobs with a key or with search terms. They stay in their topic.",
+        cancel,
+    )
+    .notes("It exits with 4 if workers are running some of them.")
+    .needs("Read on the group and its topics")
+    .example("queue cancel billing --key customer-17")
+    .args([
+        operand("QUEUE"),
+        option("key", "KEY", "Only the jobs with this key.").short('k'),
+        terms(),
+        dry_run(),
+        yes(),
+        json(),
+    ])
+}
+
+fn cancel(request: &Request) -> Outcome {
+    let value = |name| Outcome::Ok(request.parsed.value(name)?.map(str::to_owned));
+    request.operate(Cancel {
+        group: request.name().to_owned(),
+        key: value("key")?,
+        terms: value("match")?,
+        chosen: None,
+    })
 }
 
 fn list(request: &Request) -> Outcome {
@@ -58,6 +87,7 @@ fn list(request: &Request) -> Outcome {
         let mut failed = queues::failed(client, request.name(), terms).await?;
         let (terms, schemas) =
             (terms.unwrap_or_default(), Arc::new(Schemas::of_cluster(client.clone())));
+        let reasons = failed.reasons(&client.admin(), request.name()).await;
         let (mut rows, mut is_cut) = (Vec::new(), false);
         let show = |record: kalda_client::ConsumedRecord, mark: queue::Mark| {
             let [key, value] = queue::content(&record, &schemas);
@@ -71,7 +101,8 @@ fn list(request: &Request) -> Outcome {
                     mark.deliveries,
                     time(mark.at_ms),
                     key,
-                    value
+                    value,
+                    reasons.get(at).and_then(|all| all.reason(record.offset.0))
                 ]
             }));
             !is_cut
@@ -79,7 +110,7 @@ fn list(request: &Request) -> Outcome {
         let gaps = failed.read(client, (terms, &schemas), show).await?;
         print_table(
             Format::of(&request.parsed)?,
-            &["TOPIC", "PARTITION", "OFFSET", "ATTEMPTS", "FAILED", "KEY", "VALUE"],
+            &["TOPIC", "PARTITION", "OFFSET", "ATTEMPTS", "FAILED", "KEY", "VALUE", "REASON"],
             &rows,
         )?;
         if is_cut {

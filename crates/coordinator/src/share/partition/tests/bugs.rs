@@ -45,7 +45,7 @@ fn a_late_write_does_not_revive_deleted_records() {
     fetch(&mut partition, ANNA, &log, 500, 0);
     acknowledge(&mut partition, ANNA, (0, 9), &[RELEASE], 0).unwrap();
     let write = partition.take_write(&RULES, clock(0)).unwrap();
-    partition.on_log_start(Offset(5));
+    partition.on_log_start(Offset(5), &RULES);
     partition.on_written(write.id, true, &RULES, MonotonicMs(0));
     assert_eq!(partition.start(), Offset(5));
     assert_eq!(words(&fetch(&mut partition, ANNA, &log, 500, 0)), "5-9*2");
@@ -103,8 +103,8 @@ fn a_start_inside_a_batch_is_kept_after_a_leader_change() {
 #[test]
 fn the_start_never_goes_back() {
     let mut partition = SharePartition::load(Some(Offset(50)), Offset(0), &[]);
-    partition.on_log_start(Offset(70));
-    partition.on_log_start(Offset(60));
+    partition.on_log_start(Offset(70), &RULES);
+    partition.on_log_start(Offset(60), &RULES);
     assert_eq!(partition.start(), Offset(70));
     assert_eq!(store(&mut partition), "start 70 done 0");
 }

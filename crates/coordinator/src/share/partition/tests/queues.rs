@@ -9,12 +9,12 @@ use super::*;
 use crate::share::Deliveries;
 
 /// A leader, its share coordinator, and a log with batches of ten records.
-struct Queue {
-    partition: SharePartition,
-    settings: ShareSettings,
+pub(super) struct Queue {
+    pub(super) partition: SharePartition,
+    pub(super) settings: ShareSettings,
     len: i64,
     keys: Vec<(Offset, u64)>,
-    now_ms: i64,
+    pub(super) now_ms: i64,
     /// The monotonic clock of this leader is so far ahead.
     skew_ms: i64,
     stored: Deliveries,
@@ -23,7 +23,7 @@ struct Queue {
 }
 
 impl Queue {
-    fn new(len: i64, key_count: u64) -> Self {
+    pub(super) fn new(len: i64, key_count: u64) -> Self {
         let pauses = Pauses::parse("1s,30s").unwrap();
         let settings =
             ShareSettings { pauses, deliveries_max: 3, is_ordered: key_count > 0, ..RULES };
@@ -42,11 +42,11 @@ impl Queue {
         }
     }
 
-    fn clock(&self) -> Clock {
+    pub(super) fn clock(&self) -> Clock {
         Clock { now_ms: MonotonicMs(self.now_ms + self.skew_ms), ..clock(self.now_ms) }
     }
 
-    fn fetch(&mut self, records_max: i64) -> Vec<Acquired> {
+    pub(super) fn fetch(&mut self, records_max: i64) -> Vec<Acquired> {
         let now_ms = self.clock().now_ms;
         self.partition.set_bytes_max(self.bytes_max);
         self.partition.expire(&self.settings, now_ms);
@@ -62,7 +62,7 @@ impl Queue {
             } else {
                 &self.keys
             };
-            let fetched = Fetched { from, batches, delayed: &[], keys };
+            let fetched = Fetched { from, batches, delayed: &[], unreadable: &[], keys };
             self.partition.acquire(fetched, &mut acquisition, &self.settings, now_ms);
         }
         acquisition.ranges().to_vec()
@@ -74,25 +74,30 @@ impl Queue {
     }
 
     /// The share coordinator stores the next write, whether or not the leader learns of it.
-    fn store(&mut self, is_confirmed: bool) {
+    pub(super) fn store(&mut self, is_confirmed: bool) {
         let Some(write) = self.partition.take_write(&self.settings, self.clock()) else { return };
         let changes = write.marks.map(|changes| Marks::decode(&changes.encode()).unwrap());
         self.stored.apply(Some(write.start), &write.batches, changes.as_ref());
         self.partition.on_written(write.id, is_confirmed, &self.settings, self.clock().now_ms);
     }
 
-    fn finish(&mut self, first: i64, last: i64, kind: i8) {
+    pub(super) fn finish(&mut self, first: i64, last: i64, kind: i8) {
         self.acknowledge(first, last, kind);
         self.store(true);
     }
 
-    fn change_leader(&mut self) {
+    pub(super) fn change_leader(&mut self) {
         self.skew_ms += 77_777;
         self.partition = SharePartition::load(self.stored.start, Offset(0), &self.stored.batches);
-        self.partition.resume(self.stored.marks.clone(), &self.settings, self.clock());
+        self.partition.resume(
+            self.stored.marks.clone(),
+            Default::default(),
+            &self.settings,
+            self.clock(),
+        );
     }
 
-    fn failed(&self) -> Vec<i64> {
+    pub(super) fn failed(&self) -> Vec<i64> {
         self.stored.marks.failed().flat_map(|mark| mark.first..=mark.last).collect()
     }
 }
@@ -230,7 +235,7 @@ fn a_record_that_is_deleted_during_its_pause_has_failed() {
     let mut queue = Queue::new(10, 0);
     queue.fetch(1);
     queue.finish(0, 0, RELEASE);
-    queue.partition.on_log_start(Offset(5));
+    queue.partition.on_log_start(Offset(5), &RULES);
     queue.store(true);
     assert_eq!(queue.failed(), [0]);
 }

@@ -146,7 +146,7 @@ impl Run {
             }
             Event::DeleteRecords { count } => {
                 self.log_start += count;
-                self.partition.on_log_start(Offset(self.log_start));
+                self.partition.on_log_start(Offset(self.log_start), &RULES);
                 let log_start = self.log_start;
                 self.held.retain(|offset, _| *offset >= log_start);
             }

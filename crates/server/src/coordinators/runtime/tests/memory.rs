@@ -123,7 +123,11 @@ fn a_share_state_that_is_left_out_keeps_its_records_and_is_loaded_when_there_is_
         let partial = rig.live::<ShareStateShard>();
         partial.loaded().await;
         assert_eq!(partial.observe_whole(ShareStateShard::needed_from), None);
-        assert_eq!(all.shares.observe(all, &key.text(), |shard| shard.summary(&key)), None);
+        assert_eq!(
+            all.shares
+                .observe(all, &key.text(), |shard| shard.summary(&key, kalda_model::WallMs(0))),
+            None
+        );
         drop(full);
         partial.closed().await;
         let state = persister::ask(all, ReadShareSummary { key }).await.unwrap();

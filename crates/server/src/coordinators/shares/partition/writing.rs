@@ -65,6 +65,7 @@ impl LivePartition {
             done: write.done,
             batches: write.batches,
             marks: write.marks,
+            outcomes: write.outcomes,
         };
         let stored =
             persister::ask(coordinators, request).await.map_err(|error| self.refused(error));

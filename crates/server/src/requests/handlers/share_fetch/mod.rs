@@ -2,8 +2,11 @@
 //! ones. v2 adds the strict limit of records (KIP-1206) and renewed locks (KIP-1222).
 //!
 //! The request waits for records unless it has acknowledgements, to which it responds at once.
+//!
+//! Kalda adds steps without a member and a session, for the workers of its HTTP API and its commands.
 
 mod encode;
+mod paced;
 mod view;
 
 use std::cell::Cell;
@@ -12,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use kalda_coordinator::share::partition::{Acquisition, Member, Wanted};
+use kalda_coordinator::share::partition::{Acquisition, Manner, Wanted};
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::TopicId;
 use kalda_partitions::hosted::{FetchedRecords, ParkedFetch, Records};
@@ -27,14 +30,16 @@ use tokio::time::Instant;
 use super::consumer_quota::ConsumerQuota;
 use super::share_acknowledge::{self, AckOf, Leader};
 use crate::coordinators::shares::partition::{Fetched, LivePartition};
-use crate::coordinators::shares::sessions::{self, Changes, FINAL, INITIAL, MemberOf, Partition};
+use crate::coordinators::shares::sessions::{
+    self, Changes, FINAL, INITIAL, MemberOf, Opened, Partition,
+};
 use crate::coordinators::shares::{GroupRules, serves_share_groups};
 use crate::node::uncached::swap_errors;
 use crate::requests::connection::EncodedResponse;
 use crate::requests::dispatch::{Refusal, RequestContext, decode};
 use crate::requests::gate::{self, Admitted};
 use crate::requests::usage::Counting;
-use crate::requests::views::{SCHEMA_PAUSE, filter_of};
+use crate::requests::views::filter_of;
 
 /// `share.acquire.mode=record_limit`.
 const RECORD_LIMIT: i8 = 1;
@@ -86,16 +91,16 @@ async fn respond(
         && request.min_bytes == 0
         && request.max_records == 0
         && request.max_wait_ms == 0;
-    if epoch == INITIAL && !acks.is_empty() || is_renewal && !fetches_nothing {
+    let has_session = request.kalda_step == 0;
+    if (epoch == INITIAL || !has_session) && !acks.is_empty() || is_renewal && !fetches_nothing {
         return Err(ErrorCode::InvalidRequest);
     }
     let deadline = Instant::now() + duration(request.max_wait_ms);
-    let opened = cx.broker.coordinators.share_groups.sessions.open(
-        &cx.peer.share_sessions,
-        &member,
-        epoch,
-        changes(&request),
-    );
+    let all = &cx.broker.coordinators.share_groups.sessions;
+    let opened = match has_session {
+        true => all.open(&cx.peer.share_sessions, &member, epoch, changes(&request)),
+        false => Ok(all.open_once(changes(&request).added)),
+    };
     let opened = match opened {
         // The client would ask again at once.
         Err(error @ ErrorCode::ShareSessionLimitReached) => {
@@ -108,7 +113,9 @@ async fn respond(
         opened => opened?,
     };
     let has_acks = !acks.is_empty();
-    let begun = share_acknowledge::begin_all(cx, &member, opened.number, acks, is_renewal).await;
+    let manner = Manner { is_closing: epoch == FINAL, ..Manner::default() };
+    let begun =
+        share_acknowledge::begin_all(cx, &member, (&opened, manner), acks, is_renewal).await;
     let image = cx.broker.node.image();
     let rules = GroupRules::of(&cx.broker.coordinators, &image, &member.group);
     let mut responses = Responses::new();
@@ -117,41 +124,26 @@ async fn respond(
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
         let max_bytes = max_bytes.min(cx.broker.clients.limits.fetch_max_bytes);
         let max_bytes = max_bytes.min(quota.bytes_max);
-        let (number, lacks_schema) = (opened.number, Cell::new(false));
         let fetch = Fetch {
             cx,
             member: &member,
-            number,
+            opened: &opened,
             request: &request,
             max_bytes,
             filter_us,
-            lacks_schema,
+            lacks_schema: Cell::new(false),
         };
-        loop {
-            let found = fetch.once(&opened.partitions, &rules, &image, deadline).await;
-            let is_ready = found.has_results
-                || has_acks
-                || Instant::now() >= deadline
-                || cx.peer.is_closing()
-                || cx.broker.node.is_stopping();
-            if is_ready {
-                found.count_usage(cx);
-                // The first response of a session has an entry for each partition.
-                if epoch == INITIAL {
-                    for partition in &found.empty {
-                        entry(&mut responses, *partition);
-                    }
-                }
-                for (partition, result) in found.results {
-                    add(cx, &image, &mut responses, &mut leaders, partition, result);
-                }
-                break;
+        // A request with acknowledgements does not wait.
+        let found = fetch.until_found(deadline, !has_acks).await;
+        found.count_usage(cx);
+        // The first response of a session has an entry for each partition.
+        if epoch == INITIAL {
+            for partition in &found.empty {
+                entry(&mut responses, *partition);
             }
-            if fetch.lacks_schema.take() {
-                tokio::time::sleep_until(deadline.min(Instant::now() + SCHEMA_PAUSE)).await;
-            } else if !found.has_more {
-                fetch.wait(&found.waits, &rules, deadline).await;
-            }
+        }
+        for (partition, result) in found.results {
+            add(cx, &image, &mut responses, &mut leaders, partition, result);
         }
     }
     for (partition, error) in share_acknowledge::finish(begun).await {
@@ -161,7 +153,7 @@ async fn respond(
             leaders.add(cx, &image, partition, error, data);
         }
     }
-    if epoch == FINAL {
+    if epoch == FINAL && has_session {
         sessions::end(&cx.broker.coordinators, &member, None);
     }
     let (responses, records) = by_topic(responses);
@@ -169,6 +161,7 @@ async fn respond(
         acquisition_lock_timeout_ms: rules.partition.lock_ms,
         responses,
         node_endpoints: leaders.endpoints,
+        kalda_holder: if has_session { 0 } else { opened.number.0.cast_signed() },
         error_message: None,
         ..ShareFetchResponse::default()
     };
@@ -220,7 +213,7 @@ fn changes(request: &ShareFetchRequest) -> Changes {
 struct Fetch<'a> {
     cx: &'a RequestContext,
     member: &'a MemberOf,
-    number: Member,
+    opened: &'a Opened,
     request: &'a ShareFetchRequest,
     /// The maximum for the response.
     max_bytes: usize,
@@ -235,6 +228,8 @@ struct Fetch<'a> {
 struct Found {
     results: Vec<(Partition, Result<Fetched, ErrorCode>)>,
     has_results: bool,
+    /// The number of records in the results.
+    records: i64,
     /// Whether a filter has passed none of the records that were read, or they must all wait. The next ones may do.
     has_more: bool,
     /// The partitions without records.
@@ -256,23 +251,25 @@ impl Found {
 impl Fetch<'_> {
     async fn once(
         &self,
-        partitions: &[Partition],
+        records_max: i64,
         rules: &GroupRules,
         image: &Image,
         deadline: Instant,
     ) -> Found {
         let broker = &self.cx.broker;
         let mut found = Found::default();
-        let mut left_records = i64::from(self.request.max_records);
+        let mut left_records = records_max;
         let mut left_bytes = self.max_bytes;
-        for partition in partitions {
+        for partition in &self.opened.partitions {
             if left_records <= 0 || left_bytes == 0 {
                 break;
             }
             let mut acquisition = Acquisition::new(Wanted {
-                member: self.number,
+                member: self.opened.number,
                 records_max: left_records,
-                is_strict: self.request.share_acquire_mode == RECORD_LIMIT,
+                is_strict: self.request.share_acquire_mode == RECORD_LIMIT
+                    || rules.partition.is_queue
+                    || rules.rate.is_some(),
                 range_len: i64::from(self.request.batch_size).max(1),
             });
             let key = sessions::key(self.member, *partition);
@@ -294,6 +291,9 @@ impl Fetch<'_> {
             };
             let fetched = match opened {
                 Ok(live) => {
+                    if self.opened.pace.is_none() {
+                        live.keep_open(broker.node.clock.monotonic_ms());
+                    }
                     let (coordinators, acquisition) = (&broker.coordinators, &mut acquisition);
                     let fetch = |pages| {
                         swap_errors(live.fetch(
@@ -335,7 +335,13 @@ impl Fetch<'_> {
                     let count = |range: &kalda_coordinator::share::partition::Acquired| {
                         range.last.0 - range.first.0 + 1
                     };
-                    left_records -= fetched.acquired.iter().map(count).sum::<i64>();
+                    let count = fetched.acquired.iter().map(count).sum::<i64>();
+                    found.records += count;
+                    left_records = if fetched.is_alone && rules.partition.is_queue {
+                        0
+                    } else {
+                        left_records - count
+                    };
                     left_bytes = left_bytes.saturating_sub(fetched.len());
                     Ok(fetched)
                 }

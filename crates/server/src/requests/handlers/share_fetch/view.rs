@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use kalda_coordinator::share::partition::{Acknowledgement, Acquired};
+use kalda_coordinator::share::partition::{Acknowledgement, Acquired, Manner};
 use kalda_filter::Wait;
 use kalda_metadata::TopicImage;
 use kalda_model::Offset;
@@ -31,7 +31,7 @@ impl Fetch<'_> {
     ) -> Result<Fetched, ErrorCode> {
         let broker = &self.cx.broker;
         let (view, source) = (Arc::clone(view), live.hosted().log_config());
-        let Fetched { records, acquired: mut tested, .. } = fetched;
+        let Fetched { records, acquired: mut tested, is_alone, .. } = fetched;
         let (partition, start) =
             (live.hosted().index, tested.first().map_or(Offset::ZERO, |it| it.first));
         let job = Job { view, source, partition, records, start, reader: Reader::ShareGroup };
@@ -41,17 +41,23 @@ impl Fetch<'_> {
         if let Some(Wait { batch: first, .. }) = shown.wait {
             self.lacks_schema.set(true);
             for range in tested.iter_mut().filter(|range| range.last >= first) {
-                live.take_back(self.number, range.first.max(first), range.last);
+                live.take_back(self.opened.number, range.first.max(first), range.last);
                 range.last = first.plus(-1);
             }
             tested.retain(|range| range.first <= range.last);
         }
         let (acquired, gaps) = split(&tested, &shown.offsets);
         // If the gaps are not stored, the next leader filters their records again.
-        let _stored = live.acknowledge(&broker.coordinators, rules, self.number, &gaps)?;
+        let _stored = live.acknowledge(
+            &broker.coordinators,
+            rules,
+            (self.opened.number, Manner::default()),
+            &gaps,
+        )?;
         Ok(Fetched {
             records: vec![Records::Bytes(shown.batches.into())],
             acquired,
+            is_alone,
             ..Fetched::default()
         })
     }

@@ -1,42 +1,20 @@
-//! Creates a queue, and retries or drops its failed records.
+//! Retries or drops the failed records of a queue.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use kalda_client::admin::{Operation as Right, ResourceKind};
-use kalda_client::{Admin, Client, ErrorCode, TopicPartition};
+use kalda_client::{Admin, Client, TopicPartition};
 use kalda_extensions::state::queue::Fate;
-use kalda_inspect::RecordFilter;
-use kalda_inspect::lag::SHARE_RESET;
 use kalda_inspect::queue::{self, Failed, Mark, Marks, Step};
 use kalda_inspect::schemas::Schemas;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::error::refuse;
+use super::{PATIENCE, RANGES_MAX, filter, missing};
 use crate::operation::Steps;
 use crate::plan::counted;
-use crate::positions::{Target, positions};
-use crate::settings::{Alter, Owner};
-use crate::topics::{self, Wanted};
-use crate::{Actor, Done, Effect, Error, Named, Preview, Result};
-
-/// Longer than the controller needs to replace a frozen leader.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
-/// So many ranges fit into a call.
-const RANGES_MAX: usize = 1_000;
-
-/// Creates a share group with its settings, and its topic if that is missing.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Create {
-    /// The id of the group.
-    pub group: String,
-    /// The name of the topic.
-    pub topic: String,
-    /// The settings of the group.
-    pub settings: BTreeMap<String, String>,
-}
+use crate::{Actor, Done, Effect, Named, Preview, Result};
 
 /// Retries or drops failed records.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -50,67 +28,6 @@ pub struct Settle {
     pub is_retry: bool,
     /// The records that a plan has chosen. A later plan adds none.
     pub chosen: Option<Vec<(Named, i32, Marks)>>,
-}
-
-impl Create {
-    fn steps(&self) -> (topics::Create, Alter) {
-        let topics = vec![Wanted { name: self.topic.clone(), ..Wanted::default() }];
-        let values = self.settings.iter().map(|(name, value)| (name, Some(value.clone())));
-        (
-            topics::Create { topics, if_not_exists: true },
-            Alter::chosen(Owner::Group(self.group.clone()), values),
-        )
-    }
-
-    /// A user without the right to create topics can use one that exists.
-    async fn lacks_topic(&self, admin: &Admin) -> Result<bool> {
-        Ok(admin.partition_counts(std::slice::from_ref(&self.topic)).await?.is_empty())
-    }
-}
-
-impl Steps for Create {
-    async fn plan(&mut self, actor: &Actor, preview: &mut Preview) -> Result<()> {
-        let (Self { group, topic, .. }, (mut creation, mut settings)) = (&*self, self.steps());
-        if actor.admin().find_group(group).await?.is_some() {
-            return refuse(format!(
-                "The group {group} exists. `kalda group alter` changes its settings."
-            ));
-        }
-        settings.plan(actor, &mut Preview::default()).await?;
-        let is_new = self.lacks_topic(&actor.admin()).await?;
-        if is_new {
-            creation.plan(actor, &mut Preview::default()).await?;
-        }
-        let what =
-            format!("queue {group} on the {}topic {topic}", if is_new { "new " } else { "" });
-        preview.effect(["Created", "create"], what, json!({ "group": group, "topic": topic }));
-        Ok(())
-    }
-
-    async fn apply(&self, actor: &Actor, _: &mut Done) -> Result<()> {
-        let (admin, (creation, settings)) = (actor.admin(), self.steps());
-        if self.lacks_topic(&admin).await? {
-            actor.run(creation).await?;
-        }
-        actor.run(settings).await?;
-        // With offsets, the group has a lag and alerts before its first worker runs.
-        if self.settings.get(SHARE_RESET).is_some_and(|reset| reset == "earliest") {
-            let count = admin
-                .partition_counts(std::slice::from_ref(&self.topic))
-                .await?
-                .remove(&self.topic)
-                .unwrap_or(0);
-            let all = Vec::from_iter(
-                (0..count).map(|index| TopicPartition::new(self.topic.as_str(), index)),
-            );
-            let starts = positions(&admin, &all, Target::Earliest)
-                .await?
-                .into_iter()
-                .map(|(at, own)| (at, own.start));
-            admin.alter_share_group_offsets(&self.group, &starts.collect()).await?;
-        }
-        Ok(())
-    }
 }
 
 impl Settle {
@@ -208,17 +125,8 @@ pub(crate) async fn change(
 /// # Errors
 /// The search terms that the user wants to apply to them are invalid, or there is no such share group.
 pub async fn failed(client: &Client, group: &str, terms: Option<&str>) -> Result<Failed> {
-    // An unset variable in a script must not select everything.
-    if terms.is_some_and(|terms| terms.trim().is_empty()) {
-        return Err(Error::Invalid("--match has no term".to_owned()));
-    }
-    RecordFilter::parse(terms.unwrap_or_default()).map_err(Error::Invalid)?;
-    queue::failed(&client.admin(), group, PATIENCE).await.map_err(|error| match error.code() {
-        Some(ErrorCode::GroupIdNotFound) => Error::Missing(format!(
-            "There is no share group {group}. `kalda group list` shows all groups."
-        )),
-        _ => error.into(),
-    })
+    filter(terms)?;
+    queue::failed(&client.admin(), group, PATIENCE).await.map_err(|error| missing(group, error))
 }
 
 /// The failed records that are in their topics, and match the terms.
