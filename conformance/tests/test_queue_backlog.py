@@ -60,6 +60,7 @@ def test_each_worker_of_the_manual_runs_a_backlog_once(cache: Cache, binary: str
         for name, command in workers.items():
             kalda(f"queue create {name} --lock 4s")
             kalda(f"produce {name}", "\n".join(JOBS))
+            (directory / f"{name}.journal").touch()
             environment = {**os.environ, "JOURNAL": str(directory / f"{name}.journal"), "PYTHONPATH": str(ROOM / "clients/python/queue")}
             worker = stack.enter_context(subprocess.Popen([str(word) for word in command], cwd=directory, env=environment))
             stack.callback(worker.kill)

@@ -4,10 +4,11 @@
 
 mod peers;
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::broker::Broker;
+use crate::broker::{Broker, free_address};
 use crate::downloads::succeed;
 use crate::figures::Samples;
 use crate::report::{Part, Row};
@@ -17,11 +18,12 @@ const WORKERS: [u32; 3] = [1, 16, 200];
 /// How many jobs a worker takes at a time.
 const TAKES: [u32; 2] = [1, 100];
 /// The names in the report and for the workers. The last one has order by key.
-const SYSTEMS: [(&str, &str); 5] = [
+const SYSTEMS: [(&str, &str); 6] = [
     ("Kalda", "kalda"),
     ("NATS", "nats"),
     ("NATS with AckSync", "nats-sync"),
     ("RabbitMQ", "rabbitmq"),
+    ("Kalda over HTTP", "kalda-http"),
     ("Kalda by key", "kalda"),
 ];
 
@@ -42,11 +44,14 @@ struct Tools<'a> {
     bench: &'a Bench,
     /// The directory with the workers and the server of NATS.
     go: PathBuf,
+    /// Where Kalda serves its HTTP API.
+    http: SocketAddr,
 }
 
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
     let scale = if bench.scale.is_quick { QUICK } else { FULL };
-    let (tools, home) = (Tools { bench, go: peers::go_programs()? }, tempfile::tempdir()?);
+    let (tools, home) =
+        (Tools { bench, go: peers::go_programs()?, http: free_address()? }, tempfile::tempdir()?);
     part.note("Kalda syncs an acknowledgement before it replies. RabbitMQ syncs it, and has no reply. NATS stores them in the background. With `AckSync`, its worker waits for a reply.");
     let directory = |name: &str| {
         let directory = home.path().join(name);
@@ -57,7 +62,7 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
         tools.fill("nats", nats, scale.jobs)
     })?;
     let (rabbit, _port_mapper) = peers::start_rabbitmq(&directory("rabbitmq")?)?;
-    let (brokers, mut groups) = ([&kalda, &nats, &nats, &rabbit, &kalda], 0..);
+    let (brokers, mut groups) = ([&kalda, &nats, &nats, &rabbit, &kalda, &kalda], 0..);
     for (take, workers) in TAKES.into_iter().flat_map(|take| WORKERS.map(|workers| (take, workers)))
     {
         let mut figures: [[Samples; SYSTEMS.len()]; 3] = Default::default();
@@ -70,6 +75,7 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
                         &group,
                         if index == 0 { &[] } else { &["--order-by-key"] },
                     )?,
+                    "kalda-http" => tools.create_queue(broker, &group, &[])?,
                     "rabbitmq" => tools.fill(system, broker, scale.jobs)?,
                     _ => {}
                 }
@@ -96,7 +102,10 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
 impl Tools<'_> {
     fn jobs(&self, system: &str, broker: &Broker) -> Command {
         let mut command = Command::new(self.go.join("jobs"));
-        command.args([system, &broker.address.to_string()]);
+        command.args([
+            system,
+            &if system == "kalda-http" { self.http } else { broker.address }.to_string(),
+        ]);
         command
     }
 
@@ -110,7 +119,8 @@ impl Tools<'_> {
     }
 
     fn start_kalda(&self, directory: &Path, jobs: u32) -> Outcome<Broker> {
-        let mut kalda = self.bench.kalda.start_with(directory, &[])?;
+        let mut kalda =
+            self.bench.kalda.start_with(directory, &[&format!("http.listener={}", self.http)])?;
         kalda.await_ready(|_, metadata| Ok(!metadata.brokers.is_empty()))?;
         self.kalda(&kalda, &["topic", "create", "jobs"])?;
         self.fill("kalda", &kalda, jobs)?;

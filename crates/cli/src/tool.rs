@@ -450,12 +450,11 @@ const EVERYDAY: [(&str, &[&str]); 2] = [
             "cluster",
             "doctor",
             "changes",
-            "top",
             "backup",
         ],
     ),
 ];
-const OTHERS: &str = "restore, mirror, jobs, store, diskless, balance, feature, export-config";
+const OTHERS: &str = "top, restore, mirror, jobs, store, diskless, balance, feature,";
 
 /// The output of `kalda` without arguments.
 pub(crate) fn first_screen() -> String {
@@ -468,7 +467,7 @@ pub(crate) fn first_screen() -> String {
         }
     }
     format!(
-        "{text}Also: {OTHERS}\nKafka's tools, such as topics and console-consumer: see `kalda help all`."
+        "{text}Also: {OTHERS}\nexport-config, and Kafka's tools, such as topics: see `kalda help all`."
     )
 }
 

@@ -28,6 +28,11 @@ partition move t:0 --to 1 --throttle 1MB
 partition cancel t
 partition elect --all
 queue create new-queue -t t
+queue alter q --attempts 9
+queue pause q
+queue resume q
+queue cancel q --key k
+queue delete q
 queue retry q
 queue drop q
 restore --from $B --topic t --rename t=restored

@@ -12,7 +12,7 @@ use kalda_client::{
 use kalda_extensions::calls::queue::Query;
 pub use kalda_extensions::calls::queue::{Cancelled, Counts, Step};
 use kalda_extensions::state::queue::Fate;
-pub use kalda_extensions::state::queue::{Mark, Marks, Outcomes};
+pub use kalda_extensions::state::queue::{DELAY_MS_MAX, Mark, Marks, Outcomes};
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

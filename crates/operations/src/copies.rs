@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
 use kalda_client::{Admin, ErrorCode, TopicPartition};
 use kalda_extensions::settings::{Class, Purpose};
+use kalda_extensions::state::queue::HELD_BY;
 
 use crate::{Error, Result};
 
@@ -39,7 +40,8 @@ impl Inheritance {
     pub fn of(settings: &Settings, purpose: Purpose) -> Self {
         let mut inheritance = Self::default();
         for (name, value) in settings {
-            if Class::of(name) == Class::Protection {
+            // A cluster that does not know holds must still take the copy.
+            if Class::of(name) == Class::Protection || name == HELD_BY {
                 inheritance.last.insert(name.clone(), value.clone());
             } else if purpose.includes(name) {
                 inheritance.first.insert(name.clone(), value.clone());

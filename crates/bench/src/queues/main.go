@@ -46,7 +46,8 @@ type worker interface {
 func main() {
 	address := os.Args[2]
 	systems := map[string]system{
-		"kalda": kalda(address), "nats": jetStream{address, false}, "nats-sync": jetStream{address, true}, "rabbitmq": rabbit(address),
+		"kalda": kalda(address), "kalda-http": api(address),
+		"nats": jetStream{address, false}, "nats-sync": jetStream{address, true}, "rabbitmq": rabbit(address),
 	}
 	queue, ctx := systems[os.Args[1]], context.Background()
 	number := func(index int) int {

@@ -8,10 +8,11 @@ use crate::Outcome;
 use crate::broker::{Broker, free_address};
 use crate::downloads::{self, once, succeed};
 
-const GO_FILES: [(&str, &str); 6] = [
+const GO_FILES: [(&str, &str); 7] = [
     ("go.mod", include_str!("go.mod")),
     ("go.sum", include_str!("go.sum")),
     ("main.go", include_str!("main.go")),
+    ("http.go", include_str!("http.go")),
     ("kalda.go", include_str!("kalda.go")),
     ("nats.go", include_str!("nats.go")),
     ("rabbitmq.go", include_str!("rabbitmq.go")),

@@ -33,7 +33,7 @@ pub(crate) fn jobs(node: &Node, image: &Image) -> Vec<JobStatus> {
         JobStatus {
             topic: Some(topic),
             id: copier,
-            since_ms: Some(renewed_ms),
+            since_ms: (!is_queue).then_some(renewed_ms),
             ..JobStatus::new(jobs::HOLD, State::Running, detail)
         }
     };

@@ -12,9 +12,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_client::{
     Client, CommittedOffset, ConsumedRecord, ConsumerGroupMetadata, OffsetSpec, Record, Result,
-    TopicPartition,
+    Settlement, TopicPartition,
 };
 use kalda_testing::Broker;
 use tokio::sync::Notify;
@@ -26,7 +27,7 @@ use crate::client::{LONG, create, has_telemetry, numbers, produce, share_from_th
 const LATENCY: Duration = Duration::from_millis(30);
 
 /// The calls that wait, by file. Those of `admin` are in a test of their own.
-const CALLS: [(&str, &str); 13] = [
+const CALLS: [(&str, &str); 15] = [
     ("client.rs", "instance_id"),
     ("connection.rs", "call call_up_to open versions_now"),
     ("consumer/group/commits.rs", "commit commit_offsets committed"),
@@ -35,6 +36,8 @@ const CALLS: [(&str, &str); 13] = [
     ("consumer/mod.rs", "advance next partitions_of poll"),
     ("consumer/pauses.rs", "list_offsets"),
     ("consumer/share/mod.rs", "close commit poll"),
+    ("consumer/share/queue.rs", "take"),
+    ("consumer/share/queue/receipt.rs", "settle"),
     (
         "http.rs",
         "get get_large get_with_headers get_with_token post_json post_large post_protobuf post_with_headers request request_token",
@@ -280,6 +283,45 @@ async fn a_member_of_a_share_group() {
             return closed.unwrap();
         }
     }
+}
+
+/// The jobs of a dropped call come again when their locks end.
+#[tokio::test]
+async fn a_worker_with_receipts() {
+    let broker = far_away().await;
+    let client = client(&broker, &[]);
+    share_from_the_start(&client, "q").await;
+    let settings = [
+        ("kalda.share.retry.pauses", "1ms"),
+        ("share.record.lock.duration.ms", "3000"),
+        ("share.delivery.count.limit", "25"),
+    ];
+    let changes = settings.map(|(name, value)| ConfigChange {
+        name: name.to_owned(),
+        value: Some(value.to_owned()),
+        op: AlterOp::Set,
+    });
+    client
+        .admin()
+        .alter_configs(
+            &ConfigResource { kind: ResourceType::Group, name: "q".to_owned() },
+            &changes,
+        )
+        .await
+        .unwrap();
+    let queues = client.queues(&["q"], &["t"]);
+    let jobs =
+        at_each_wait(async || queues.take(10, tokio::time::sleep(LONG)).await).await.unwrap();
+    let receipts = Vec::from_iter(jobs.iter().map(|job| job.receipt.clone()));
+    assert_eq!(
+        numbers(&Vec::from_iter(jobs.into_iter().map(|job| job.record))),
+        Vec::from_iter(0..10)
+    );
+    at_each_wait(async || Ok(client.settle(&receipts, &Settlement::Accept).await)).await.unwrap();
+    assert_eq!(
+        client.admin().list_share_group_offsets("q").await.unwrap()[0].start_offset,
+        Some(10)
+    );
 }
 
 #[tokio::test]

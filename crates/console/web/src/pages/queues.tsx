@@ -115,7 +115,7 @@ function Actions({ queue: { name, failed, isPaused }, onDone }: { queue: Queue; 
         isPlannedAtOnce
         operation={() => ({ kind: "pauseQueue", group: name, isPaused: !isPaused })}
         onDone={onDone}
-        command={() => `queue ${verb.toLowerCase()} ${quoted(name)}`}
+        command={() => (isPaused ? `queue resume ${quoted(name)}` : `queue pause ${quoted(name)}`)}
       />
     </>
   );

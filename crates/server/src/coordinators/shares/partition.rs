@@ -19,9 +19,7 @@ use kalda_coordinator::share::{Deliveries, ReadShareState, ShareKeyOf};
 use kalda_metadata::config::ShareStart;
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset};
 use kalda_net::memory::Grant;
-use kalda_partitions::hosted::{
-    FetchedRecords, HostedPartition, ParkedFetch, Records,
-};
+use kalda_partitions::hosted::{FetchedRecords, HostedPartition, ParkedFetch, Records};
 use kalda_protocol::ErrorCode;
 use kalda_records::RecordPlaces;
 use kalda_registry::Registry;

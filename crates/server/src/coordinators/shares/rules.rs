@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use kalda_coordinator::share::partition::ShareSettings as PartitionSettings;
-use kalda_extensions::state::queue::{PAUSED, Pauses, RATE};
+use kalda_extensions::state::queue::Pauses;
 use kalda_metadata::config::ShareStart;
 use kalda_metadata::{ConfigResource, Image, ResourceType};
 use kalda_model::Offset;
@@ -97,8 +97,10 @@ impl GroupRules {
             may_renew: !is("share.renew.acknowledge.enable", "false"),
             has_delayed_records: text("kalda.share.deliver.at.enable")
                 .map_or(is_queue, |text| text.eq_ignore_ascii_case("true")),
-            is_paused: is(PAUSED, "true"),
-            rate: text(RATE).and_then(|text| text.parse().ok()).filter(|rate| *rate > 0.0),
+            is_paused: is("kalda.share.paused", "true"),
+            rate: text("kalda.share.jobs.per.second")
+                .and_then(|text| text.parse().ok())
+                .filter(|rate| *rate > 0.0),
             copies_dead_letters: is("errors.deadletterqueue.copy.record.enable", "true"),
         }
     }
