@@ -7,6 +7,8 @@ import re
 import subprocess
 import time
 
+import pytest
+
 from checks.checks import CONFLUENT_KAFKA, FRANZ_GO, KAFKA_CLIENTS
 from checks.java_clients import java
 from checks.queues import PAGE
@@ -29,6 +31,7 @@ export async function charge(order) {
 """
 
 
+@pytest.mark.full
 def test_each_worker_of_the_manual_runs_a_backlog_once(cache: Cache, binary: str, directory: pathlib.Path) -> None:
     bootstrap, http = (f"127.0.0.1:{port}" for port in free_ports(2))
 

@@ -98,6 +98,20 @@ async fn a_stop_finishes_the_running_job_and_a_missing_program_uses_no_attempt()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_worker_does_not_bring_a_deleted_queue_back() {
+    let shell = Shell::start(ONE_STATE_PARTITION).await;
+    shell.ok("queue create jobs");
+    produce(&shell, "jobs", "1\n");
+    let mut worker = Worker::of_script(&shell, "jobs --topic jobs", "true");
+    until(|| counts(&shell, "jobs") == [0; 5]);
+    shell.ok("queue delete jobs");
+    assert_eq!(
+        (worker.0.wait().unwrap().code(), shell.ok("queue list --json")),
+        (Some(1), "[]".to_owned())
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_pause_and_a_rate_hold_for_all_workers() {
     let shell = Shell::start(ONE_STATE_PARTITION).await;
     shell.ok("queue create jobs --rate 10");

@@ -107,6 +107,22 @@ async fn a_move_forward_keeps_what_is_finished_and_no_partition_is_added_under_w
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_queue_whose_topic_was_made_again_says_how_it_gets_the_new_one() {
+    let shell = Shell::start(ONE_STATE_PARTITION).await;
+    for line in ["queue create jobs", "topic delete jobs", "topic create jobs"] {
+        shell.ok(line);
+    }
+    produce(&shell, "jobs", "1\n2\n");
+    shell.refuses("queue work jobs -- true", "`kalda queue alter jobs --topic`");
+    shell.refuses("queue alter jobs --topic jbos", "There is no topic jbos");
+    shell.ok("queue alter jobs --topic jobs");
+    shell.shows("topic describe jobs", "held.by.queues=jobs");
+    assert_eq!(work(&shell, "jobs", 2, by_name).await, ["1*1", "2*1"]);
+    shell.ok("queue alter jobs --topic jobs");
+    assert_eq!(counts(&shell, "jobs"), [0; 5]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn retention_takes_only_finished_jobs_and_an_operator_all() {
     let shell =
         Shell::start(&[ONE_STATE_PARTITION[0], ("log.retention.check.interval.ms", "100")]).await;

@@ -45,6 +45,7 @@ pub(crate) mod code {
     pub(crate) const KAFKA_ERROR: u32 = 50002;
     pub(crate) const TRY_AGAIN: u32 = 50003;
     pub(crate) const NOT_READY: u32 = 50302;
+    pub(crate) const NO_LEADER: u32 = 50303;
 }
 
 /// A failed request.

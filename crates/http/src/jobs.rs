@@ -96,7 +96,7 @@ pub(crate) async fn take(call: Call<'_>) -> Reply {
         };
         let jobs = match queues.take(count.into(), over).await {
             Ok(jobs) => jobs,
-            Err(error) => return drop(sender.send(Err(error.into()))),
+            Err(error) => return drop(sender.send(Err(failure(error)))),
         };
         let text = write_all(&account, &jobs, format).await;
         let has_failed = text.is_err();
@@ -219,6 +219,7 @@ fn failure(error: Error) -> Failure {
             code::VOID_RECEIPT,
             "The receipt is void: the job is settled, its lock has ended, or its partition has another leader.",
         ),
+        _ if Queues::may_pass(&error) => Failure::new(code::NO_LEADER, error),
         _ => error.into(),
     }
 }

@@ -171,9 +171,10 @@ impl Partitions {
             crate::calls::ask(admin, described.coordinator.id, &questions::hidden_topics(group))
                 .await?;
         let gap = match hidden {
-            _ if starts.is_empty() => {
-                Some("the group reads no topic that this user may describe".to_owned())
-            }
+            _ if starts.is_empty() => Some(
+                "the group reads no topic that this user may describe, or its topics were deleted"
+                    .to_owned(),
+            ),
             Some(count @ 1..) => Some(format!(
                 "the group reads {count} more topic(s) that this user may not describe"
             )),

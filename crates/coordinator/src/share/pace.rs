@@ -16,6 +16,9 @@ const GROWTH_MAX: i64 = 8;
 /// Each job that a worker has may take one lock's time, but a worker that hangs loses all after so many.
 const LOCKS_MAX: i64 = 10;
 
+/// For each job that it has lost by an expiry, a worker must finish so many in small fetches.
+const CAUTION: i64 = 2;
+
 /// A partition of a topic.
 type Partition = (TopicId, i32);
 
@@ -23,6 +26,8 @@ type Partition = (TopicId, i32);
 #[derive(Debug)]
 pub struct Pace {
     window: i64,
+    /// After its locks have expired, it gets small fetches for so many jobs. A large one would meet the same slow jobs.
+    cautious_for: i64,
     /// The jobs without an acknowledgement.
     held: BTreeMap<Partition, Held>,
     /// When the worker has begun with them, or has last acknowledged some.
@@ -44,6 +49,7 @@ impl Default for Pace {
     fn default() -> Self {
         Self {
             window: 1,
+            cautious_for: 0,
             held: BTreeMap::new(),
             since_ms: MonotonicMs(0),
             until_ms: MonotonicMs(0),
@@ -56,9 +62,13 @@ impl Pace {
     /// The most jobs for the next fetch.
     pub fn allowance(&mut self, now_ms: MonotonicMs) -> i64 {
         if !self.held.is_empty() && now_ms >= self.until_ms {
-            *self = Self::default();
+            *self = Self { cautious_for: CAUTION * self.held(), ..Self::default() };
         }
-        if self.suspect.is_some() { 0 } else { self.window }
+        match (self.suspect, self.cautious_for) {
+            (Some(_), _) => 0,
+            (None, 0) => self.window,
+            (None, _) => self.window.min(LOCKS_MAX / 2),
+        }
     }
 
     /// The number of jobs that the worker has.
@@ -107,6 +117,7 @@ impl Pace {
             }
         }
         if finished > 0 {
+            self.cautious_for = (self.cautious_for - finished).max(0);
             let taken_ms = (now_ms - std::mem::replace(&mut self.since_ms, now_ms)).max(1);
             self.window =
                 (finished * FETCH_MS / taken_ms).clamp(1, self.window.max(finished * GROWTH_MAX));
@@ -157,6 +168,17 @@ mod tests {
         assert_eq!(work(&mut pace, &mut now_ms, 2_000), [1, 1, 1, 1]);
         assert_eq!(work(&mut pace, &mut now_ms, 10), [1, 8, 64, 100]);
         assert_eq!(work(&mut pace, &mut now_ms, 500), [100, 2, 2, 2]);
+    }
+
+    #[test]
+    fn a_worker_gets_the_jobs_of_an_expired_fetch_in_small_ones() {
+        let (mut pace, mut now_ms) = (Pace::default(), 1_000_000);
+        pace.on_acquired(PARTITION, (Offset(1), Offset(10)), MonotonicMs(0));
+        pace.renew(30_000, 1, MonotonicMs(0));
+        assert_eq!(
+            [(); 2].map(|()| work(&mut pace, &mut now_ms, 1)),
+            [[1, 5, 5, 5], [5, 40, 320, 1_000]]
+        );
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::operation::Steps;
 use crate::plan::counted;
 use crate::settings::{Alter, Owner};
 use crate::topics::{self, Wanted};
-use crate::{Actor, Done, Error, Preview, Result, groups};
+use crate::{Actor, Done, Error, Named, Preview, Result, groups};
 
 /// Creates a share group with its settings, and its topic if that is missing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -38,6 +38,8 @@ pub struct Change {
     pub group: String,
     /// The new values. A setting without one gets its default again.
     pub settings: BTreeMap<String, Option<String>>,
+    /// A topic that it reads from its first record on, unless it has begun to.
+    pub topic: Option<String>,
 }
 
 /// Stops or resumes all deliveries.
@@ -99,7 +101,7 @@ impl Steps for Create {
         let (Self { group, topic, .. }, (mut creation, mut settings)) = (&*self, self.steps());
         if actor.admin().find_group(group).await?.is_some() {
             return refuse(format!(
-                "The group {group} exists. `kalda queue alter` changes its settings."
+                "The group {group} exists. `kalda queue alter` changes its settings, or gives it a topic."
             ));
         }
         settings.plan(actor, &mut Preview::default()).await?;
@@ -128,6 +130,19 @@ impl Steps for Create {
 }
 
 impl Change {
+    /// The partitions of [`Self::topic`] in which the queue has no offset.
+    async fn unstarted(&self, admin: &Admin) -> Result<Vec<TopicPartition>> {
+        let mut known = partitions(admin, &self.group).await?;
+        let Some(topic) = &self.topic else { return Ok(Vec::new()) };
+        Named::now(topic).follow(admin).await?;
+        known.topics = vec![topic.clone()];
+        let unstarted = known.unstarted(admin).await?;
+        if known.members > 0 && !unstarted.is_empty() {
+            return refuse(format!("The group {} has members. Stop them first.", self.group));
+        }
+        Ok(unstarted)
+    }
+
     fn alter(&self) -> Option<Alter> {
         (!self.settings.is_empty())
             .then(|| Alter::typed(Owner::Group(self.group.clone()), self.settings.clone()))
@@ -136,7 +151,7 @@ impl Change {
 
 impl Steps for Change {
     async fn plan(&mut self, actor: &Actor, preview: &mut Preview) -> Result<()> {
-        partitions(&actor.admin(), &self.group).await?;
+        self.unstarted(&actor.admin()).await?;
         if let Some(mut alter) = self.alter() {
             alter.plan(actor, &mut Preview::default()).await?;
         }
@@ -152,6 +167,10 @@ impl Steps for Change {
         let admin = actor.admin();
         if let Some(alter) = self.alter() {
             actor.run(alter).await?;
+        }
+        let unstarted = self.unstarted(&admin).await?;
+        if !unstarted.is_empty() {
+            start(&admin, &self.group, &unstarted).await?;
         }
         done.completed = 1;
         for topic in summary(&admin, &self.group).await?.unheld {

@@ -24,8 +24,8 @@ pub struct Acknowledgement<'a> {
 pub struct Manner<'a> {
     /// Whether the member stops. Clients then release the records that they have fetched ahead.
     pub is_closing: bool,
-    /// Whether it is an error that the group has passed a record.
-    pub is_strict: bool,
+    /// Whether the worker has no session. It is then an error that the group has passed a record.
+    pub has_receipts: bool,
     /// How long released records wait, in place of the group's pause.
     pub delay_ms: Option<i64>,
     /// Why the records are released or rejected.
@@ -96,7 +96,7 @@ impl SharePartition {
         now_ms: MonotonicMs,
     ) -> Result<Acknowledged, ErrorCode> {
         self.expire(settings, now_ms);
-        if manner.is_strict
+        if manner.has_receipts
             && batches.iter().any(|batch| batch.first < self.start || batch.last >= self.end)
         {
             return Err(ErrorCode::InvalidRecordState);
@@ -119,7 +119,10 @@ impl SharePartition {
                 });
                 continue;
             }
-            if kind == Kind::Release && manner.is_closing && settings.is_queue {
+            if kind == Kind::Release && manner.is_closing && manner.has_receipts {
+                // Such a worker knows that no handler has judged these jobs.
+                self.take_back(member, first, last);
+            } else if kind == Kind::Release && manner.is_closing && settings.is_queue {
                 for (first, run) in Vec::from_iter(self.runs.within(first, last)) {
                     self.excuse(first, run, Loss::Returned);
                 }

@@ -63,7 +63,7 @@ async fn serve(
     };
     let manner = Manner {
         is_closing: epoch == FINAL,
-        is_strict: opened.pace.is_none(),
+        has_receipts: opened.pace.is_none(),
         delay_ms: Some(request.kalda_delay_ms).filter(|ms| *ms >= 0),
         reason: Some(request.kalda_reason.as_str()).filter(|reason| !reason.is_empty()),
     };

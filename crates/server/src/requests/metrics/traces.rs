@@ -42,7 +42,9 @@ impl Ended<'_> {
     /// How long the request took, without waits that are normal.
     fn unwanted_us(&self) -> i64 {
         match self.api {
-            ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup => self.spent.thread_us,
+            ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup => {
+                self.spent.thread_us
+            }
             _ => self.us,
         }
     }

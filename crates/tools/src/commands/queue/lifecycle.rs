@@ -31,7 +31,7 @@ fn choices() -> [Arg; 8] {
         number(
             "attempts",
             "COUNT",
-            "The most deliveries of a job, up to 25. (default: one more than the pauses)",
+            "The most deliveries of a job, from 2 to 25. (default: one more than the pauses)",
         ),
         option(
             "lock",
@@ -66,7 +66,8 @@ pub(super) fn alter_command() -> Command {
     Command::of_cluster("alter", "Changes the settings that it names. Also makes retention spare the jobs, if it does not yet.", alter)
         .needs("Describe, AlterConfigs and DescribeConfigs on the group")
         .example("queue alter billing --lock 10m --rate 50")
-        .args([operand("QUEUE"), flag("any-order", "End the order by key.").conflicts_with("order-by-key")])
+        .args([operand("QUEUE"), flag("any-order", "End the order by key.").conflicts_with("order-by-key"),
+ option("topic", "TOPIC", "Read this topic too, from its first record.").short('t')])
         .args(choices())
 }
 
@@ -108,7 +109,11 @@ fn create(request: &Request) -> Outcome {
 }
 
 fn alter(request: &Request) -> Outcome {
-    request.operate(Change { group: request.name().to_owned(), settings: chosen(&request.parsed)? })
+    request.operate(Change {
+        group: request.name().to_owned(),
+        settings: chosen(&request.parsed)?,
+        topic: request.parsed.value("topic")?.map(str::to_owned),
+    })
 }
 
 fn pause(request: &Request, is_paused: bool) -> Outcome {

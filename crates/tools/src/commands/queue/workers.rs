@@ -111,6 +111,9 @@ pub(super) fn run(request: &Request, default_count: usize, handler: impl Handler
         return Err(Failure::usage("--topic is for a single queue"));
     }
     request.connected(async |client| {
+        if !topics.is_empty() && client.admin().find_group(names[0]).await.is_ok_and(|group| group.is_none()) {
+            complain!("The group {} is new. Unless it has the settings of a queue, it skips the existing jobs, and has no pauses.", names[0]);
+        }
         let (queues, schemas) =
             (client.queues(&names, &topics), Schemas::of_cluster(client.clone()));
         let gate = watch::Sender::new(Gate::OpensAt(Instant::now()));

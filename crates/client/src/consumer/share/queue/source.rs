@@ -167,12 +167,23 @@ impl Source {
         if topics.is_empty() {
             topics.extend(started.iter().map(|at| at.topic.to_string()));
         }
-        if topics.is_empty() {
-            let message = format!(
-                "There is no queue {} on a topic that this user may describe. `kalda queue create` makes one.",
-                self.group
-            );
-            return Err(Error::Api { code: ErrorCode::GroupIdNotFound, message });
+        // A worker must not bring back a queue that was deleted while it ran.
+        let has_run = !self.routes.lock().names.is_empty();
+        if topics.is_empty() || started.is_empty() && has_run {
+            let group = &self.group;
+            let message = match self.admin.describe_share_group(group).await {
+                Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {
+                    Some(format!("There is no queue {group}. `kalda queue create` makes one."))
+                }
+                described => described.map(|_| {
+                    topics.is_empty().then(|| {
+                        format!("The queue {group} reads no topic that this user may describe. If its topic was deleted, `kalda queue alter {group} --topic` gives it another.")
+                    })
+                })?,
+            };
+            message.map_or(Ok(()), |message| {
+                Err(Error::Api { code: ErrorCode::GroupIdNotFound, message })
+            })?;
         }
         let (mut routes, mut is_new) = (Routes::default(), false);
         let response = self

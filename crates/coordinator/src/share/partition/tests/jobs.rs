@@ -44,6 +44,19 @@ fn jobs_that_a_stopping_worker_returns_lose_no_attempt_and_do_not_wait() {
 }
 
 #[test]
+fn a_worker_with_receipts_can_give_a_job_back_any_number_of_times() {
+    let mut queue = queue(10, 0);
+    for _ in 0..20 {
+        assert_eq!(take(&mut queue, 1), [(0, 1)]);
+        release(
+            &mut queue,
+            (0, 0),
+            Manner { is_closing: true, has_receipts: true, ..Manner::default() },
+        );
+    }
+}
+
+#[test]
 fn a_job_that_kills_its_workers_fails_and_takes_no_other_job_with_it() {
     let (mut queue, mut done) = (queue(10, 0), Vec::new());
     for _ in 0..30 {
