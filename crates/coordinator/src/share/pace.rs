@@ -61,13 +61,17 @@ impl Default for Pace {
 impl Pace {
     /// The most jobs for the next fetch.
     pub fn allowance(&mut self, now_ms: MonotonicMs) -> i64 {
-        if !self.held.is_empty() && now_ms >= self.until_ms {
-            *self = Self { cautious_for: CAUTION * self.held(), ..Self::default() };
-        }
+        self.expire(now_ms);
         match (self.suspect, self.cautious_for) {
             (Some(_), _) => 0,
             (None, 0) => self.window,
             (None, _) => self.window.min(LOCKS_MAX / 2),
+        }
+    }
+
+    fn expire(&mut self, now_ms: MonotonicMs) {
+        if !self.held.is_empty() && now_ms >= self.until_ms {
+            *self = Self { cautious_for: CAUTION * self.held(), ..Self::default() };
         }
     }
 
@@ -106,6 +110,7 @@ impl Pace {
         counts: impl Iterator<Item = (Partition, i64)>,
         now_ms: MonotonicMs,
     ) {
+        self.expire(now_ms);
         let mut finished = 0;
         for (partition, count) in counts {
             let Some(held) = self.held.get_mut(&partition) else { continue };
@@ -175,6 +180,7 @@ mod tests {
         let (mut pace, mut now_ms) = (Pace::default(), 1_000_000);
         pace.on_acquired(PARTITION, (Offset(1), Offset(10)), MonotonicMs(0));
         pace.renew(30_000, 1, MonotonicMs(0));
+        pace.on_acknowledged([(PARTITION, 10)].into_iter(), MonotonicMs(now_ms));
         assert_eq!(
             [(); 2].map(|()| work(&mut pace, &mut now_ms, 1)),
             [[1, 5, 5, 5], [5, 40, 320, 1_000]]

@@ -22,11 +22,12 @@ interface FailedRecords {
   whyUnread: string | null;
 }
 
-export function settle(verb: "Retry" | "Drop", group: string, onDone: () => void) {
+export function settle(verb: "Retry" | "Drop", group: string, onDone: () => void, kind?: "plain") {
   return (
     <Action
       title={`${verb} the failed records`}
       label={verb}
+      kind={kind}
       verb={verb}
       isDangerous={verb === "Drop"}
       isPlannedAtOnce

@@ -71,7 +71,7 @@ function List({ search }: { search: string }) {
               cell: (queue: Queue) => `${queue.gaps.length ? "≥ " : ""}${count(queue[state])}`,
             })),
             {
-              name: "Oldest ready",
+              name: "Oldest",
               right: true,
               wide: true,
               sort: (queue) => queue.oldestMs ?? Number.MAX_SAFE_INTEGER,
@@ -90,10 +90,11 @@ function Actions({ queue: { name, failed, isPaused }, onDone }: { queue: Queue; 
   const verb = isPaused ? "Resume" : "Pause";
   return (
     <>
-      {failed > 0 && [settle("Retry", name, onDone), settle("Drop", name, onDone)]}
+      {failed > 0 && [settle("Retry", name, onDone, "plain"), settle("Drop", name, onDone, "plain")]}
       <Action
         title={`Cancel jobs of ${name}`}
-        label="Cancel jobs"
+        label="Cancel"
+        kind="plain"
         verb="Cancel jobs"
         isDangerous
         isReady={(value) => !!(value("key") || value("terms"))}
@@ -111,6 +112,7 @@ function Actions({ queue: { name, failed, isPaused }, onDone }: { queue: Queue; 
       <Action
         title={`${verb} ${name}`}
         label={verb}
+        kind="plain"
         verb={verb}
         isPlannedAtOnce
         operation={() => ({ kind: "pauseQueue", group: name, isPaused: !isPaused })}

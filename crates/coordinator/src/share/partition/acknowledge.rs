@@ -95,7 +95,10 @@ impl SharePartition {
         settings: &ShareSettings,
         now_ms: MonotonicMs,
     ) -> Result<Acknowledged, ErrorCode> {
-        self.expire(settings, now_ms);
+        // A late member of a queue has done its jobs, and keeps them until another worker asks for some.
+        if !settings.is_queue || manner.has_receipts {
+            self.expire(settings, now_ms);
+        }
         if manner.has_receipts
             && batches.iter().any(|batch| batch.first < self.start || batch.last >= self.end)
         {

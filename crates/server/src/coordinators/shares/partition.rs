@@ -63,6 +63,8 @@ struct State {
     sizes: Sizes,
     /// The places in the batch of which members get a few records at a time.
     places: Option<RecordPlaces>,
+    /// Offsets whose records are known to wait for no time.
+    timeless: std::ops::Range<Offset>,
     /// Whether a task is about to write the changes.
     is_write_due: bool,
     /// Whether a task writes dead letters.
@@ -163,6 +165,7 @@ impl LivePartition {
                 state_epoch: stored.state_epoch,
                 sizes: Sizes::default(),
                 places: None,
+                timeless: Offset::ZERO..Offset::ZERO,
                 is_write_due: false,
                 writes_dead_letters: false,
                 is_retired: false,

@@ -144,24 +144,32 @@ fn excerpt(
     places.as_ref()?.excerpt(own, |range| batch.slice(range).read()).ok().map(Records::Bytes)
 }
 
-/// The batches that were read, and what their records may have to wait for.
+/// The batches that were read, and what their records may have to wait for. No record in `timeless` waits for a time.
+/// That range follows the reads, so that workers who take one job at a time do not decode its batch for each.
 pub(super) fn look_into(
     read: &FetchedRecords,
     rules: &GroupRules,
-    keys_known_end: Offset,
+    (keys_known_end, timeless): (Offset, &mut Range<Offset>),
     clock: Clock,
 ) -> io::Result<(Batches, Waits)> {
     let mut batches = Batches::of(read)?;
     let has_waits = |batch: &FetchedBatch| {
-        rules.has_delayed_records || rules.partition.is_ordered && batch.last >= keys_known_end
+        rules.has_delayed_records
+            && !(timeless.contains(&batch.first) && timeless.contains(&batch.last))
+            || rules.partition.is_ordered && batch.last >= keys_known_end
     };
-    let waits = match batches.batches.iter().position(has_waits) {
-        Some(index) => {
-            let bytes = read.records().slice(batches.keep_to_decode(index)).read()?;
-            Waits::of(&bytes, rules.has_delayed_records, clock)
-        }
-        None => Waits::default(),
+    let Some(index) = batches.batches.iter().position(has_waits) else {
+        return Ok((batches, Waits::default()));
     };
+    let bytes = read.records().slice(batches.keep_to_decode(index)).read()?;
+    let waits = Waits::of(&bytes, rules.has_delayed_records, clock);
+    if rules.has_delayed_records && waits.delayed.is_empty() && waits.unreadable.is_empty() {
+        let (first, end) =
+            (batches.batches[index].first, batches.batches[batches.batches.len() - 1].last.plus(1));
+        let is_adjacent = first <= timeless.end && timeless.start <= end;
+        *timeless =
+            if is_adjacent { first.min(timeless.start)..end.max(timeless.end) } else { first..end };
+    }
     Ok((batches, waits))
 }
 

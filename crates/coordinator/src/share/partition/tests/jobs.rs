@@ -57,6 +57,15 @@ fn a_worker_with_receipts_can_give_a_job_back_any_number_of_times() {
 }
 
 #[test]
+fn a_late_acknowledgement_counts_if_no_other_worker_has_asked() {
+    let mut queue = queue(10, 0);
+    queue.fetch(10);
+    queue.now_ms += 3_600_000;
+    queue.finish(0, 9, ACCEPT);
+    assert_eq!(counts(&queue, 10), [0; 4]);
+}
+
+#[test]
 fn a_job_that_kills_its_workers_fails_and_takes_no_other_job_with_it() {
     let (mut queue, mut done) = (queue(10, 0), Vec::new());
     for _ in 0..30 {

@@ -101,7 +101,7 @@ impl LivePartition {
                         look_into(
                             &read,
                             rules,
-                            state.partition.keys_known_end(),
+                            (state.partition.keys_known_end(), &mut state.timeless),
                             clock(coordinators),
                         )
                     })
