@@ -36,12 +36,14 @@ def test_each_worker_of_the_manual_runs_a_backlog_once(cache: Cache, binary: str
     bootstrap, http = (f"127.0.0.1:{port}" for port in free_ports(2))
 
     def kalda(line: str, stdin: str = "") -> str:
-        return subprocess.run([binary, *line.split(), "-b", bootstrap], input=stdin, stdout=subprocess.PIPE, text=True, check=True, timeout=60).stdout
+        command = [binary, *line.split(), "-b", bootstrap]
+        return subprocess.run(command, input=stdin, stdout=subprocess.PIPE, text=True, check=True, timeout=60).stdout
 
     def program(name: str, beginning: str, file: str) -> pathlib.Path:
-        text = next(block for block in re.findall(r"^```\w+\n(.*?)^```", PAGE.read_text(), re.MULTILINE | re.DOTALL) if block.startswith(beginning))
-        text = re.sub(r'(?<=["/])(billing|orders)(?=["/])', name, text).replace("localhost:9092", bootstrap).replace("localhost:8082", http)
-        (directory / file).write_text(text)
+        blocks = re.findall(r"^```\w+\n(.*?)^```", PAGE.read_text(), re.MULTILINE | re.DOTALL)
+        text = next(block for block in blocks if block.startswith(beginning))
+        text = re.sub(r'(?<=["/])(billing|orders)(?=["/])', name, text)
+        (directory / file).write_text(text.replace("localhost:9092", bootstrap).replace("localhost:8082", http))
         return directory / file
 
     cache.program("curl")
@@ -58,13 +60,15 @@ def test_each_worker_of_the_manual_runs_a_backlog_once(cache: Cache, binary: str
         "java": [*java(jars, cache.compiled("queue", KAFKA_CLIENTS[-1], jars)), program("java", "import org", "Worker.java")],
         "franz": [cache.go("franz", None, FRANZ_GO), bootstrap, "franz", "worker"],
     }
-    settings = [f"listeners=PLAINTEXT://{bootstrap}", f"http.listener={http}", "schema.registry.listener=", f"log.dirs={directory / 'data'}"]
-    with started([binary, "start", *(f"--override={it}" for it in settings)], directory, bootstrap), contextlib.ExitStack() as stack:
+    settings = [f"listeners=PLAINTEXT://{bootstrap}", f"http.listener={http}", "schema.registry.listener=", "log.dirs=data"]
+    start = [binary, "start", *(f"--override={it}" for it in settings)]
+    with started(start, directory, bootstrap), contextlib.ExitStack() as stack:
         for name, command in workers.items():
             kalda(f"queue create {name} --lock 4s")
             kalda(f"produce {name}", "\n".join(JOBS))
-            (directory / f"{name}.journal").touch()
-            environment = {**os.environ, "JOURNAL": str(directory / f"{name}.journal"), "PYTHONPATH": str(ROOM / "clients/python/queue")}
+            journal = directory / f"{name}.journal"
+            journal.touch()
+            environment = {**os.environ, "JOURNAL": str(journal), "PYTHONPATH": str(ROOM / "clients/python/queue")}
             worker = stack.enter_context(subprocess.Popen([str(word) for word in command], cwd=directory, env=environment))
             stack.callback(worker.kill)
         end = time.monotonic() + SECONDS_MAX

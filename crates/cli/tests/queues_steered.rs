@@ -27,7 +27,7 @@ pub(crate) fn produce(shell: &Shell, line: &str, input: &str) {
     assert_eq!(code, 0, "{text}");
 }
 
-/// For a state of which no client is told.
+/// Polls, because no event announces these states.
 #[track_caller]
 pub(crate) fn until(holds: impl Fn() -> bool) {
     let deadline = Instant::now() + LONG;

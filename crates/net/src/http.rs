@@ -42,7 +42,7 @@ pub const BYTES_PER_SECOND_MIN: u64 = 128 * 1024;
 /// Servers close idle connections, and firewalls forget them.
 const IDLE_MAX: Duration = Duration::from_secs(15);
 const IDLE_CONNECTIONS_MAX: usize = 32;
-/// A body that nobody needs is read only to keep the connection.
+/// An unused body is read only so that the connection can be reused.
 const UNUSED_BODY_WAIT: Duration = Duration::from_millis(200);
 /// The most memory that the length of a response reserves before its bytes arrive.
 const RESERVED_BYTES_MAX: u64 = 64 * 1024 * 1024;

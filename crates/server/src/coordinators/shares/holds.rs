@@ -48,7 +48,7 @@ pub(crate) async fn run(coordinators: Arc<Coordinators>) {
     }
 }
 
-/// Nobody else would end the locks of workers without a session, or close their partitions.
+/// Ends the expired locks of workers without a session, and closes their idle partitions.
 async fn sweep(coordinators: &Arc<Coordinators>) {
     let (shares, image) = (&coordinators.share_groups, coordinators.node.image());
     shares.pacing.prune(|group| GroupRules::of(coordinators, &image, group).rate.is_some());
