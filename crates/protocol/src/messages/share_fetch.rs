@@ -79,7 +79,7 @@ pub struct ShareFetchResponse {
     pub acquisition_lock_timeout_ms: i32,
     pub responses: Vec<ShareFetchableTopicResponse>,
     pub node_endpoints: Vec<NodeEndpoint>,
-    /// After [`TAKE`]: who has the records. They stay locked when the connection closes.
+    /// After [`TAKE`]: the holder of the records. They stay locked when the connection closes.
     #[tag(10000)]
     pub kalda_holder: i32,
 }
