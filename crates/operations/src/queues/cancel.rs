@@ -11,7 +11,7 @@ use kalda_inspect::schemas::Schemas;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{PATIENCE, RANGES_MAX, filter, missing, start};
+use super::{PATIENCE, RANGES_MAX, filter, follow_topics, missing, start};
 use crate::error::refuse;
 use crate::operation::Steps;
 use crate::plan::counted;
@@ -106,12 +106,7 @@ impl Steps for Cancel {
             Some(chosen) => chosen,
             None => self.choose(&actor.client, &mut preview.unseen).await?,
         };
-        for of_topic in chosen.chunk_by_mut(|one, next| one.0 == next.0) {
-            let mut topic = of_topic[0].0.clone();
-            topic.follow_offsets(&admin).await?;
-            of_topic.iter_mut().for_each(|own| own.0.clone_from(&topic));
-            preview.targets.push(topic);
-        }
+        follow_topics(&admin, &mut chosen, preview).await?;
         preview.need(&admin, Right::Read, (ResourceKind::Group, &self.group)).await?;
         let lens = chosen
             .iter()

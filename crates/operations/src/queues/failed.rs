@@ -11,7 +11,7 @@ use kalda_inspect::schemas::Schemas;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{PATIENCE, RANGES_MAX, filter, missing};
+use super::{PATIENCE, RANGES_MAX, filter, follow_topics, missing};
 use crate::operation::Steps;
 use crate::plan::counted;
 use crate::{Actor, Done, Effect, Named, Preview, Result};
@@ -73,12 +73,7 @@ impl Steps for Settle {
         let found = self.choose(&actor.client, &mut preview.unseen).await?.partitions.into_iter();
         let found = found.map(|(at, marks)| (Named::now(&*at.topic), at.partition, marks));
         let mut chosen = self.chosen.take().unwrap_or_else(|| found.collect());
-        for of_topic in chosen.chunk_by_mut(|one, next| one.0 == next.0) {
-            let mut topic = of_topic[0].0.clone();
-            topic.follow_offsets(&admin).await?;
-            of_topic.iter_mut().for_each(|own| own.0.clone_from(&topic));
-            preview.targets.push(topic);
-        }
+        follow_topics(&admin, &mut chosen, preview).await?;
         preview.need(&admin, Right::Read, (ResourceKind::Group, &self.group)).await?;
         preview.effects.push(self.effect(chosen.iter().map(|(.., marks)| self.count(marks)).sum()));
         if !self.is_retry {

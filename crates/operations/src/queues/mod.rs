@@ -11,7 +11,7 @@ use kalda_inspect::RecordFilter;
 use kalda_inspect::queue::{self, Summary};
 
 use crate::positions::{Target, positions};
-use crate::{Error, Result};
+use crate::{Error, Named, Preview, Result};
 pub use cancel::Cancel;
 pub(crate) use failed::change;
 pub use failed::{Settle, deleted, failed, forgotten, select};
@@ -54,4 +54,19 @@ async fn start(admin: &Admin, group: &str, partitions: &[TopicPartition]) -> Res
         .into_iter()
         .map(|(at, own)| (at, own.start));
     Ok(admin.alter_share_group_offsets(group, &starts.collect()).await?)
+}
+
+/// Finds the topics of chosen jobs again by their ids, and makes them the targets of the plan.
+async fn follow_topics<T>(
+    admin: &Admin,
+    chosen: &mut [(Named, i32, T)],
+    preview: &mut Preview,
+) -> Result<()> {
+    for of_topic in chosen.chunk_by_mut(|one, next| one.0 == next.0) {
+        let mut topic = of_topic[0].0.clone();
+        topic.follow_offsets(admin).await?;
+        of_topic.iter_mut().for_each(|own| own.0.clone_from(&topic));
+        preview.targets.push(topic);
+    }
+    Ok(())
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use kalda_client::Admin;
 use kalda_moves::erase::{self, ErasureReport, Order, SetAside, Wanted};
+use kalda_operations::deleted;
 
 use super::player::{Ended, Player};
 use super::promises::{COPY, Due, Id, Record, mark};
@@ -37,7 +38,12 @@ impl Player {
                     .open()
                     .for_each(|(broker, place)| self.on_waiting(*broker, &place.waits_for));
             }
-            erase::close(admin, name, order.id).await
+            erase::close(admin, name, order.id).await?;
+            // The command names the deleted topics of this name, and the operator purges them.
+            for topic in deleted::named(admin, &[name]).await?.iter().filter(|_| by_key) {
+                topic.purge(admin).await?;
+            }
+            Ok(())
         };
         if !by_key {
             let id_step = self.promises.borrow_mut().topic(name).id_step;
