@@ -6,7 +6,7 @@ async function leaveTransaction(bootstrap, topic) {
   const addPartitions = Broker.prototype.addPartitionsToTxn;
   Broker.prototype.addPartitionsToTxn = async () => ({ errors: [] });
   const kafka = new Kafka({ brokers: bootstrap.split(","), logLevel: 1 });
-  const producer = kafka.producer({ transactionalId: "lost", maxInFlightRequests: 1 });
+  const producer = kafka.producer({ transactionalId: "lost", transactionTimeout: 10_000, maxInFlightRequests: 1 });
   await producer.connect();
   const transaction = await producer.transaction();
   const timestamp = String(Date.now() - 3_600_000);

@@ -221,6 +221,12 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
         &[],
         "List backups, erasures and other long work, and what has failed",
     ),
+    (
+        Tool::Own("events"),
+        "events",
+        &[],
+        "List recent rebalances, refusals and changes of leaders, with their causes",
+    ),
     (Tool::Own("changes"), "changes", &[], "List who changed what and when, and how to undo it"),
     (Tool::Own("store"), "store", &[], "Check the object store, or recover topics from it"),
     (
@@ -454,7 +460,7 @@ const EVERYDAY: [(&str, &[&str]); 2] = [
         ],
     ),
 ];
-const OTHERS: &str = "top, restore, mirror, jobs, store, diskless, balance, feature,";
+const OTHERS: &str = "events, top, restore, mirror, jobs, store, diskless, balance, feature,";
 
 /// The output of `kalda` without arguments.
 pub(crate) fn first_screen() -> String {

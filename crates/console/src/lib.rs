@@ -30,7 +30,7 @@ use kalda_web::Body;
 use tokio::sync::Semaphore;
 
 pub use sign_on::{CALLBACK, OidcSettings, SignOn};
-pub use watch::{Surroundings, Watch, Webhook};
+pub use watch::{Look, Surroundings, Watch, Webhook};
 
 use sessions::Sessions;
 

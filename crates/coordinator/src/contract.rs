@@ -4,6 +4,7 @@
 
 use std::fmt::Debug;
 
+use kalda_extensions::events::Event;
 use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId};
 use kalda_protocol::ErrorCode;
 
@@ -56,6 +57,11 @@ pub trait Coordinator: Debug + Send + Sized + 'static {
 
     /// Called after a decision or a batch is replayed. Returns the memory of the state, in bytes.
     fn settle(&mut self) -> usize;
+
+    /// What an operator should know of the decisions since the last call. Called after their records are replayed.
+    fn take_events(&mut self) -> Vec<Event> {
+        Vec::new()
+    }
 
     /// Called when the whole log is replayed. The coordinator serves requests from now on.
     fn on_loaded(&mut self, cx: &Context<'_>) -> Decision;

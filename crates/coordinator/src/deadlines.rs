@@ -2,6 +2,7 @@
 //! only: a new coordinator starts them again.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use kalda_model::MonotonicMs;
 
@@ -10,6 +11,8 @@ use crate::size::{self, free_if_empty};
 /// The deadlines of one member. `P` is what members revoke: partitions or tasks.
 #[derive(Clone, Debug)]
 struct Expected<P> {
+    /// A new coordinator knows it only after a heartbeat that changes something.
+    user: Arc<str>,
     /// When the session expires.
     session_ms: Option<MonotonicMs>,
     /// When the member must have revoked this.
@@ -22,13 +25,27 @@ struct Expected<P> {
 
 impl<P> Expected<P> {
     fn with_session(session_ms: MonotonicMs) -> Self {
-        Self { session_ms: Some(session_ms), revoked: None, join_ms: None, sync_ms: None }
+        Self {
+            user: Arc::default(),
+            session_ms: Some(session_ms),
+            revoked: None,
+            join_ms: None,
+            sync_ms: None,
+        }
     }
 
     fn all(&self) -> impl Iterator<Item = MonotonicMs> {
         let revoked_ms = self.revoked.as_ref().map(|(at_ms, _)| *at_ms);
         [self.session_ms, revoked_ms, self.join_ms, self.sync_ms].into_iter().flatten()
     }
+}
+
+/// A member that has missed a deadline.
+pub(crate) struct Expired {
+    pub(crate) member_id: String,
+    pub(crate) user: Arc<str>,
+    /// Whether that is the end of its session. Otherwise it is late in a rebalance.
+    pub(crate) is_silent: bool,
 }
 
 /// The deadlines of all members of a group.
@@ -62,6 +79,18 @@ impl<P: Clone + PartialEq> Deadlines<P> {
                 self.members.insert(member_id.to_owned(), Expected::with_session(at_ms));
             }
         }
+    }
+
+    /// Remembers the user of a member with a session.
+    pub(crate) fn set_user(&mut self, member_id: &str, user: &Arc<str>) {
+        if let Some(member) = self.members.get_mut(member_id) {
+            member.user = Arc::clone(user);
+        }
+    }
+
+    /// Empty if it is unknown.
+    pub(crate) fn user(&self, member_id: &str) -> &str {
+        self.members.get(member_id).map_or("", |member| &member.user)
     }
 
     /// Sets the deadline for revoking `owed`. It stays the same until the member must revoke
@@ -116,7 +145,7 @@ impl<P: Clone + PartialEq> Deadlines<P> {
         &mut self,
         owed_by: impl Fn(&str) -> Option<Option<&'a P>>,
         now_ms: MonotonicMs,
-    ) -> Vec<String>
+    ) -> Vec<Expired>
     where
         P: 'a,
     {
@@ -126,7 +155,12 @@ impl<P: Clone + PartialEq> Deadlines<P> {
             expected.revoked = expected.revoked.take().filter(|(_, known)| Some(known) == owed);
             let over = expected.all().any(|at_ms| at_ms <= now_ms);
             if over {
-                removed.push(id.clone());
+                let is_silent = expected.session_ms.is_some_and(|at_ms| at_ms <= now_ms);
+                removed.push(Expired {
+                    member_id: id.clone(),
+                    user: Arc::clone(&expected.user),
+                    is_silent,
+                });
             }
             !over
         });

@@ -4,9 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use kalda_extensions::events::Actor;
 use kalda_metadata::Image;
 use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId, WallMs};
 
+use crate::rebalances::{Cause, Reason};
 use crate::request::{Reply, ReplyTo, ShardResponse};
 use crate::settings::GroupSettings;
 
@@ -42,6 +44,8 @@ pub struct Decision {
     /// The offset of the last replayed record at the time of the decision. The responses may depend
     /// on it, so they wait until it is committed too.
     pub after: Option<Offset>,
+    /// Why groups rebalance. The shard takes these before it returns the decision.
+    pub(crate) causes: Vec<Cause>,
 }
 
 /// The outcome of a transaction. The server writes a marker to each partition, and retries until
@@ -72,6 +76,12 @@ pub struct TransactionEnding {
 pub type TopicPartitions = BTreeMap<String, BTreeSet<i32>>;
 
 impl Decision {
+    /// The response to a request, unless a later decision has it.
+    pub(crate) fn response<R: ShardResponse>(&self, to: ReplyTo<R>) -> Option<&R> {
+        let (_, response) = self.responses.iter().find(|(token, _)| *token == to.token)?;
+        (&**response as &dyn std::any::Any).downcast_ref()
+    }
+
     /// Whether the decision has no records, responses or endings.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -114,6 +124,16 @@ impl<'a> Turn<'a> {
 
     pub(crate) fn wall_ms(&self) -> WallMs {
         self.cx.wall_ms
+    }
+
+    /// The sender of the request starts or prolongs a rebalance.
+    pub(crate) fn cause(&mut self, group: &str, reason: Reason) {
+        self.cause_by(group, None, reason);
+    }
+
+    /// The same for another member.
+    pub(crate) fn cause_by(&mut self, group: &str, member: Option<Actor>, reason: Reason) {
+        self.out.causes.push(Cause { group: group.to_owned(), member, reason });
     }
 
     pub(crate) fn respond<R: ShardResponse>(&mut self, token: ReplyTo<R>, response: R) {

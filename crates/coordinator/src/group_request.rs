@@ -33,7 +33,10 @@ impl<R: GroupRequest> ShardRequest<GroupShard> for R {
 
     fn decide(self, shard: &mut GroupShard, asked: Asked<'_, R::Response>) -> Decision {
         shard.wake(self.group_id());
-        self.handle(shard, asked)
+        let (caller, cx) = (asked.caller, asked.cx);
+        let mut out = self.handle(shard, asked);
+        shard.follow(&mut out, Some(caller), cx);
+        out
     }
 }
 

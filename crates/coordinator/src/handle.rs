@@ -19,6 +19,7 @@ use crate::classic::{
 use crate::consumer;
 use crate::decision::{Context, Decision, Turn};
 use crate::group_request::{Beat, GroupRequest};
+use crate::rebalances::Refused;
 use crate::records::{self, is_group_id};
 use crate::request::{Asked, Caller, Growth, ReplyTo, ShardResponse, fail};
 use crate::shard::GroupShard;
@@ -47,7 +48,13 @@ impl GroupRequest for JoinGroupRequest {
     }
 
     fn handle(self, shard: &mut GroupShard, asked: Asked<'_, JoinGroupResponse>) -> Decision {
-        shard.join(asked.to, asked.caller, &self, asked.cx)
+        let out = shard.join(asked.to, asked.caller, &self, asked.cx);
+        if let Some(error) =
+            out.response(asked.to).and_then(|it| ErrorCode::from_code(it.error_code))
+        {
+            shard.explain_join(&self, error, asked.caller);
+        }
+        out
     }
 }
 
@@ -94,6 +101,8 @@ impl GroupRequest for HeartbeatRequest {
 
     fn handle(self, shard: &mut GroupShard, asked: Asked<'_, HeartbeatResponse>) -> Decision {
         let error = shard.heartbeat(&self, asked.cx);
+        let (group, instance_id) = (&*self.group_id, self.group_instance_id.as_deref());
+        shard.explain(Refused { group, instance_id, error, caller: asked.caller }, None);
         shard.reply(asked.to, heartbeat_response(error), asked.cx)
     }
 }
@@ -141,7 +150,15 @@ impl GroupRequest for ConsumerGroupHeartbeatRequest {
     }
 
     fn handle(self, shard: &mut GroupShard, asked: Asked<'_, Self::Response>) -> Decision {
-        shard.consumer_heartbeat(asked.to, asked.caller, &self, asked.cx)
+        let out = shard.consumer_heartbeat(asked.to, asked.caller, &self, asked.cx);
+        if let Some(response) = out.response(asked.to).filter(|it| it.error_code != 0)
+            && let Some(error) = ErrorCode::from_code(response.error_code)
+        {
+            let (group, instance_id) = (&*self.group_id, self.instance_id.as_deref());
+            let refused = Refused { group, instance_id, error, caller: asked.caller };
+            shard.explain(refused, response.error_message.as_deref());
+        }
+        out
     }
 }
 

@@ -21,6 +21,7 @@ mod members;
 mod migration;
 mod offsets;
 mod partitioner;
+mod rebalances;
 mod records;
 mod refusal;
 mod request;

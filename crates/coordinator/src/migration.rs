@@ -20,6 +20,7 @@ use crate::consumer::{
     Refused,
 };
 use crate::decision::{Context, Decision, Turn};
+use crate::rebalances::Reason;
 use crate::records;
 use crate::request::{Caller, ReplyTo};
 use crate::settings::GroupSettings;
@@ -57,6 +58,7 @@ impl GroupShard {
         let response = match group.on_heartbeat(id, caller, request, draft, &mut turn) {
             HeartbeatOutcome::Response(response) => response,
             HeartbeatOutcome::Leaves { member_id, response } => {
+                turn.cause(id, group.why_left(&member_id, None));
                 fence(&mut self.groups, group, id, &[member_id], &mut turn);
                 response
             }
@@ -193,6 +195,11 @@ impl GroupShard {
             match group.check_identity(&member_id, instance) {
                 Ok(()) if removed.contains(&member_id) => ErrorCode::UnknownMemberId,
                 Ok(()) => {
+                    let left = group.why_left(&member_id, identity.reason.as_deref());
+                    turn.cause(
+                        &id,
+                        if identity.member_id.is_empty() { Reason::Evicted } else { left },
+                    );
                     removed.push(member_id);
                     ErrorCode::None
                 }

@@ -9,6 +9,7 @@ use std::fmt::Debug;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use kalda_extensions::events::Actor;
 use kalda_protocol::ErrorCode;
 
 use crate::decision::{Context, Decision, Token};
@@ -38,6 +39,14 @@ pub struct Caller {
     /// The topics that the client may describe; `None` if these are all. Only heartbeats of consumer
     /// groups need them.
     pub topics: Option<Arc<dyn TopicRights>>,
+}
+
+impl Caller {
+    /// The client in an event.
+    #[must_use]
+    pub fn actor(&self) -> Actor {
+        Actor::new(&self.user, &self.client_id, &self.client_host)
+    }
 }
 
 /// A request that the coordinator `C` of one partition decides.
@@ -102,7 +111,7 @@ pub struct Asked<'a, R> {
 
 /// A request that waits for a response of type `R`.
 pub struct ReplyTo<R> {
-    token: Token,
+    pub(crate) token: Token,
     response: PhantomData<fn(R)>,
 }
 

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use kalda_extensions::events::{Event, Kind};
 use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::stored::group::{GroupKey, GroupMetadataValue};
@@ -18,6 +19,7 @@ use crate::decision::{Context, CoordinatorRecord, Decision, Turn};
 use crate::dormant::Roster;
 use crate::migration::fence;
 use crate::offsets::{OffsetStore, Outcome, Seeks};
+use crate::rebalances::Rebalances;
 use crate::records::{self, ReplayError, Replayed};
 use crate::request::Reply;
 use crate::settings::GroupSettings;
@@ -43,6 +45,7 @@ pub struct GroupShard {
     pub(crate) streams: BTreeMap<String, StreamsGroup>,
     /// Not logged.
     pub(crate) seeks: Seeks,
+    pub(crate) rebalances: Rebalances,
     /// The timer of each group that has a deadline. It may fire early, but never late.
     timers: Timers,
     /// When to check for expired offsets next; `None` until the log is loaded.
@@ -64,6 +67,7 @@ impl GroupShard {
             shares: BTreeMap::new(),
             streams: BTreeMap::new(),
             seeks: Seeks::default(),
+            rebalances: Rebalances::default(),
             timers: Timers::default(),
             next_sweep_ms: None,
             last_replayed: None,
@@ -125,6 +129,10 @@ impl Coordinator for GroupShard {
         self.settle_groups() + self.offsets.size_bytes()
     }
 
+    fn take_events(&mut self) -> Vec<Event> {
+        self.end_rebalances()
+    }
+
     fn on_loaded(&mut self, cx: &Context<'_>) -> Decision {
         let now_ms = cx.now_ms;
         self.next_sweep_ms = Some(now_ms + self.settings.offsets_retention_check_interval_ms);
@@ -158,7 +166,7 @@ impl Coordinator for GroupShard {
             }
             if let Some(group) = self.consumers.get_mut(&id) {
                 let mut turn = Turn { cx, settings: &self.settings, out };
-                let removed = group.take_expired(cx.now_ms);
+                let removed = group.take_expired(&id, &mut turn);
                 if removed.is_empty() {
                     group.on_regex_timer(&id, &mut turn);
                 } else {
@@ -182,6 +190,7 @@ impl Coordinator for GroupShard {
         if self.next_sweep_ms.is_some_and(|at_ms| at_ms <= cx.now_ms) {
             self.next_sweep_ms = Some(cx.now_ms + self.sweep(cx, &mut out));
         }
+        self.follow(&mut out, None, cx);
         out
     }
 
@@ -192,6 +201,7 @@ impl Coordinator for GroupShard {
         cx: &Context<'_>,
     ) -> Decision {
         let error = coordinator_error(error);
+        self.rebalances.events.retain(|event| event.kind != Kind::OffsetsExpired);
         let mut turn = Turn::new(cx, &self.settings, self.last_replayed);
         turn.out.responses = failed.responses;
         turn.out.responses.iter_mut().for_each(|(_, response)| response.refuse(error));
@@ -229,6 +239,7 @@ impl Coordinator for GroupShard {
             }
             self.rearm(&key.group);
         }
+        self.follow(&mut out, None, cx);
         out
     }
 
@@ -370,6 +381,7 @@ impl GroupShard {
             (_, Some(id)) => {
                 self.wake(id);
                 self.roster.touch(id);
+                self.rebalances.on_replayed(id);
             }
             (_, None) => {}
         }

@@ -1,5 +1,7 @@
 //! Deletes expired offsets, and the groups that have nothing left. Called by the shard's timer.
 
+use kalda_extensions::events::{Event, Kind, NAMED_MAX, Subject, some_of, span};
+
 use crate::decision::{Context, Decision};
 use crate::offsets::{self, Expiry, ExpiryRule};
 use crate::shard::GroupShard;
@@ -15,20 +17,43 @@ impl GroupShard {
     pub(crate) fn sweep(&mut self, cx: &Context<'_>, out: &mut Decision) -> i64 {
         self.seeks.forget_old(cx.now_ms);
         self.wake_expired(cx);
+        let mut events = Vec::new();
         for (id, group) in &self.groups {
             let subscribed = |topic: &str| group.is_subscribed_to(topic);
-            self.sweep_group(id, group.expiry(), &subscribed, group.is_idle(), cx, out);
+            events.extend(self.sweep_group(
+                id,
+                group.expiry(),
+                &subscribed,
+                group.is_idle(),
+                cx,
+                out,
+            ));
         }
         for (id, group) in &self.consumers {
             let subscribed = |topic: &str| group.state.is_subscribed_to(topic);
             let is_empty = group.state.members.is_empty();
-            self.sweep_group(id, Expiry::SinceCommit, &subscribed, is_empty, cx, out);
+            events.extend(self.sweep_group(
+                id,
+                Expiry::SinceCommit,
+                &subscribed,
+                is_empty,
+                cx,
+                out,
+            ));
         }
         for (id, group) in &self.streams {
             let subscribed = |topic: &str| group.state.is_subscribed_to(topic);
             let is_empty = group.state.members.is_empty();
-            self.sweep_group(id, Expiry::SinceCommit, &subscribed, is_empty, cx, out);
+            events.extend(self.sweep_group(
+                id,
+                Expiry::SinceCommit,
+                &subscribed,
+                is_empty,
+                cx,
+                out,
+            ));
         }
+        self.rebalances.events.append(&mut events);
         // A share group keeps its places for as long as one of its topics exists.
         for (id, group) in &self.shares {
             let state = &group.state;
@@ -72,9 +97,9 @@ impl GroupShard {
         is_empty: bool,
         cx: &Context<'_>,
         out: &mut Decision,
-    ) {
+    ) -> Option<Event> {
         if out.records.len() >= SWEEP_RECORDS_MAX {
-            return;
+            return None;
         }
         let expired =
             offsets::expired(&self.offsets, id, &self.expiry_rule(expiry, cx), subscribed);
@@ -82,6 +107,20 @@ impl GroupShard {
         if expired.all && is_empty {
             out.records.extend(self.group_tombstones(id));
         }
+        (!expired.topics.is_empty()).then(|| self.expiry_event(id, expired.topics))
+    }
+
+    fn expiry_event(&self, id: &str, mut topics: Vec<String>) -> Event {
+        let (names, retention) = (some_of(&topics), span(self.settings.offsets_retention_ms));
+        let text = format!(
+            "its offsets in {names} have expired, because no member has read there within offsets.retention.minutes ({retention})"
+        );
+        topics.truncate(NAMED_MAX);
+        let event =
+            Event::new(Kind::OffsetsExpired, Subject::Group(id.to_owned()), "retention", &text);
+        Event { topics, ..event }.advising(
+            "Its next consumer starts at auto.offset.reset. To keep offsets longer, raise offsets.retention.minutes in the brokers.",
+        )
     }
 
     fn expiry_rule(&self, expiry: Expiry, cx: &Context<'_>) -> ExpiryRule {

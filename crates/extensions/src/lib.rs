@@ -6,6 +6,7 @@
 pub mod builds;
 pub mod calls;
 pub mod conflicts;
+pub mod events;
 pub mod jobs;
 pub mod settings;
 pub mod state;

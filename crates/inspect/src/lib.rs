@@ -5,6 +5,7 @@
 pub mod builds;
 pub mod calls;
 pub mod changes;
+pub mod events;
 pub mod groups;
 pub mod health;
 pub mod hot_keys;

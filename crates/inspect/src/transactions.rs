@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{ProducerState, TopicDescription, TransactionFilter};
 use kalda_client::{Admin, Error, ErrorCode, Result};
+use kalda_extensions::events::{Actor, Kind, Subject};
+use kalda_model::CollectTree as _;
 use kalda_model::{BrokerId, TopicPartition};
 use tokio::task::JoinSet;
 
+use crate::events::{History, Query};
 use crate::groups::{Unknown, failure};
 use crate::health::some_of;
 use crate::partitions::is_named_last;
@@ -30,11 +33,21 @@ pub struct Open {
 pub struct Search {
     /// The hanging transactions.
     pub hanging: Vec<Open>,
+    /// The clients of the transactions that the leaders have seen hanging, by partition and first offset.
+    clients: BTreeMap<(TopicPartition, i64), Option<Actor>>,
     /// The partitions that could not be searched, by the reason.
     pub unsearched: BTreeMap<String, Vec<TopicPartition>>,
 }
 
 impl Search {
+    /// The client that has left a hanging transaction, if its leader knows it.
+    #[must_use]
+    pub fn client(&self, open: &Open) -> Option<&Actor> {
+        let known =
+            self.clients.get(&(open.partition.clone(), open.state.current_txn_start_offset))?;
+        known.as_ref().filter(|actor| !actor.host.is_empty())
+    }
+
     /// The partitions that could not be searched, one clause for each reason.
     #[must_use]
     pub fn gaps(&self) -> Vec<String> {
@@ -107,6 +120,7 @@ pub async fn search(admin: &Admin, topics: &[TopicDescription], now_ms: i64) -> 
         }
     }
     let (mut old, mut may_retry) = (Vec::new(), true);
+    search.clients = seen_hanging(admin).await;
     for (described, leader, batch) in asked.join_all().await {
         let described = described.inspect_err(|error| search.skip(failure(leader, error), batch));
         for (partition, mut states) in described.unwrap_or_default() {
@@ -116,7 +130,13 @@ pub async fn search(admin: &Admin, topics: &[TopicDescription], now_ms: i64) -> 
                 may_retry = states.is_ok();
             }
             match states {
-                Ok(states) => old.extend(older_than(now_ms - OPEN_MS_MAX, &partition, states)),
+                Ok(states) => old.extend(
+                    older_than(i64::MAX, &partition, states).into_iter().filter(|open| {
+                        let start = (partition.clone(), open.state.current_txn_start_offset);
+                        open.state.last_timestamp < now_ms - OPEN_MS_MAX
+                            || search.clients.contains_key(&start)
+                    }),
+                ),
                 Err(error) => search.skip(failure(leader, &error), [partition]),
             }
         }
@@ -139,4 +159,22 @@ pub async fn search(admin: &Admin, topics: &[TopicDescription], now_ms: i64) -> 
         partitions.dedup();
     }
     search
+}
+
+/// The leaders know the cluster's real limit, and do not depend on the timestamps of records.
+async fn seen_hanging(admin: &Admin) -> BTreeMap<(TopicPartition, i64), Option<Actor>> {
+    let history = History::take(admin, &Query::Trouble).await.unwrap_or_default();
+    let events = history.events.into_iter().map(|seen| seen.row.event);
+    let places = events.filter(|event| event.kind == Kind::TransactionHangs).filter_map(|event| {
+        let (Subject::Topic(topic, _), (index, offset)) =
+            (&event.subject, event.cause.split_once('@')?)
+        else {
+            return None;
+        };
+        Some((
+            (TopicPartition::new(&**topic, index.parse().ok()?), offset.parse().ok()?),
+            event.actor,
+        ))
+    });
+    places.collect_tree()
 }

@@ -35,6 +35,9 @@ pub struct Usage {
     pub sizes: BTreeMap<i32, u64>,
     /// Their sum. `None` if one is unknown, and for a view.
     pub size: Option<u64>,
+    /// Whether it only shows the records of another topic.
+    #[serde(skip)]
+    pub is_view: bool,
     /// The latest known write, in milliseconds since 1970.
     pub last_write: Option<i64>,
     /// The latest known fetch of a consumer.
@@ -45,6 +48,9 @@ pub struct Usage {
     pub unused_ms: Option<i64>,
     /// For how long it has had none that the reporting brokers know of. `None` if they know of none at all.
     pub idle_ms: Option<i64>,
+    /// The bytes per second of its writers and of its readers in the last minute. `None` if a broker has not said.
+    #[serde(skip)]
+    pub rates: Option<[f64; 2]>,
     /// Why something is unknown, in sentences.
     pub unknown: BTreeSet<String>,
     /// Writers first, and then the busiest first.
@@ -86,8 +92,8 @@ impl Survey {
     /// Adds up the reports on a topic.
     #[must_use]
     pub fn of(&self, topic: &TopicDescription) -> Usage {
-        let mut usage = Usage::default();
-        let (mut is_view, mut now_ms) = (false, None);
+        let mut usage = Usage { rates: Some([0.0; 2]), ..Usage::default() };
+        let mut now_ms = None;
         let mut clients: BTreeMap<_, ClientUse> = BTreeMap::new();
         for (broker, Answer::Reported(report) | Answer::Unable(report)) in &self.answers {
             let Some(found) = report.topics.get(&topic.name) else { continue };
@@ -98,7 +104,11 @@ impl Survey {
             usage.last_write = usage.last_write.max(found.last_write_ms);
             usage.last_read = usage.last_read.max(found.last_read_ms);
             usage.known_since = usage.known_since.max(found.since_ms);
-            is_view |= found.is_view;
+            usage.rates = usage
+                .rates
+                .zip(found.rates)
+                .map(|(sum, more)| [sum[0] + more[0], sum[1] + more[1]]);
+            usage.is_view |= found.is_view;
             // A clock that is ahead must not make a topic look unused.
             now_ms = now_ms.into_iter().chain(found.since_ms.and(Some(report.now_ms))).min();
             for more in &found.clients {
@@ -113,9 +123,10 @@ impl Survey {
                     .or_insert_with(|| more.clone());
             }
         }
-        let is_whole = usage.sizes.len() == topic.partitions.len() && !is_view;
+        let is_whole = usage.sizes.len() == topic.partitions.len() && !usage.is_view;
         usage.size = is_whole.then(|| usage.sizes.values().sum());
         usage.unknown = self.unknown(topic);
+        usage.rates = usage.rates.filter(|_| usage.unknown.is_empty());
         usage.known_since = usage.known_since.filter(|_| usage.unknown.is_empty());
         let age = |ms: Option<i64>| Some(now_ms?.saturating_sub(ms?).max(0));
         let last_use = usage.last_write.max(usage.last_read);

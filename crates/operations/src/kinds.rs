@@ -124,6 +124,17 @@ async fn all_from_one_broker(admin: &Admin) -> Result<BTreeMap<String, Kind>> {
     Ok(all)
 }
 
+/// The topics whose names begin with one of the prefixes. It leaves out internal topics, and the views of the others.
+///
+/// # Errors
+/// The cluster refuses, or does not respond.
+pub async fn with_prefixes(admin: &Admin, prefixes: &[String]) -> Result<Vec<String>> {
+    let mut all = all(admin).await?;
+    all.retain(|name, _| !is_internal(name) && prefixes.iter().any(|it| name.starts_with(it)));
+    let shows_one = |kind: &Kind| kind.view().0.is_some_and(|source| all.contains_key(source));
+    Ok(all.iter().filter(|(_, kind)| !shows_one(kind)).map(|(name, _)| name.clone()).collect())
+}
+
 /// Whether a topic holds state of the cluster. The brokers say so only of their coordinators' topics.
 #[must_use]
 pub fn is_internal(name: &str) -> bool {

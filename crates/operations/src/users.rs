@@ -21,6 +21,8 @@ pub const ITERATIONS: RangeInclusive<i32> = 4096..=16384;
 /// What a user does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
+    /// Looks at everything but records, and changes nothing.
+    Viewer,
     /// Consumes topics with a prefix.
     Reader,
     /// Creates topics with a prefix and produces to them, also in transactions.
@@ -36,11 +38,14 @@ impl FromStr for Role {
 
     fn from_str(name: &str) -> Result<Self, String> {
         match name {
+            "viewer" => Ok(Self::Viewer),
             "reader" => Ok(Self::Reader),
             "writer" => Ok(Self::Writer),
             "admin" => Ok(Self::Admin),
             "cluster-admin" => Ok(Self::ClusterAdmin),
-            _ => Err(format!("a role is reader, writer, admin or cluster-admin, not {name}")),
+            _ => {
+                Err(format!("a role is viewer, reader, writer, admin or cluster-admin, not {name}"))
+            }
         }
     }
 }
@@ -58,7 +63,8 @@ impl Role {
     ) -> Result<Vec<Acl>, String> {
         let prefix = match (self, prefix) {
             _ if user.is_empty() => return Err("the name of the user is empty".to_owned()),
-            (Self::ClusterAdmin, None | Some("*")) => "*",
+            (Self::ClusterAdmin | Self::Viewer, None | Some("*")) => "*",
+            (Self::Viewer, _) => return Err("viewer takes no prefix".to_owned()),
             (Self::ClusterAdmin, _) => return Err("cluster-admin takes no prefix".to_owned()),
             (_, None | Some("")) => {
                 return Err("this role needs a prefix; * is every name".to_owned());
@@ -91,6 +97,13 @@ impl Role {
         use ResourceKind::{Cluster, DelegationToken, Group, Topic, TransactionalId};
         // Describe follows from Read and Write, but operators look for it.
         match self {
+            // Describe on a delegation token shows its password.
+            Self::Viewer => &[
+                (Cluster, &[Describe, DescribeConfigs]),
+                (Topic, &[Describe, DescribeConfigs]),
+                (Group, &[Describe, DescribeConfigs]),
+                (TransactionalId, &[Describe]),
+            ],
             Self::Reader => &[(Topic, &[Read, Describe]), (Group, &[Read, Describe])],
             Self::Writer => {
                 &[(Topic, &[Write, Describe, Create]), (TransactionalId, &[Write, Describe])]

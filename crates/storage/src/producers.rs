@@ -373,6 +373,12 @@ impl Producers {
         self.ongoing.keys().next().map(|offset| Offset(*offset))
     }
 
+    /// That offset, and the producer of its transaction.
+    #[must_use]
+    pub fn first_ongoing(&self) -> Option<(Offset, ProducerId)> {
+        self.ongoing.first_key_value().map(|(offset, id)| (Offset(*offset), ProducerId(*id)))
+    }
+
     /// The timestamp of the last batch in the open transaction with the lowest offset.
     #[must_use]
     pub fn oldest_transaction(&self) -> Option<i64> {

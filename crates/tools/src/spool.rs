@@ -15,6 +15,11 @@ const BLOCK_BYTES: usize = 256 * 1024;
 /// In place of a length.
 const NULL: u64 = u64::MAX;
 
+/// `/tmp` is often memory, so the default is the directory for large temporary files.
+pub(crate) fn directory() -> PathBuf {
+    std::env::var_os("TMPDIR").map_or_else(|| "/var/tmp".into(), PathBuf::from)
+}
+
 /// A file that only this user can read. It has no name, so it is gone when the tool ends.
 pub(crate) fn nameless_file(directory: &Path) -> io::Result<File> {
     let path = directory.join(format!("kalda-{}", random_uuid()));
@@ -35,9 +40,8 @@ pub(crate) struct Spool {
 }
 
 impl Spool {
-    /// `/tmp` is often memory, so the default is the directory for large temporary files.
     pub(crate) fn new() -> Self {
-        Self::inside(std::env::var_os("TMPDIR").map_or_else(|| "/var/tmp".into(), PathBuf::from))
+        Self::inside(directory())
     }
 
     fn inside(directory: PathBuf) -> Self {

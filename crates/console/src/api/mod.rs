@@ -119,6 +119,8 @@ async fn route(console: &Console, request: Request<Incoming>) -> Result<Response
         (Method::GET, ["health"]) => Ok(cluster::health(&call).await),
         (Method::GET, ["brokers"]) => brokers::absent(&call).await,
         (Method::GET, ["alerts"]) => watch::alerts(&call).await,
+        (Method::GET, ["events"]) => watch::events(&call).await,
+        (Method::GET, ["forecast"]) => watch::forecast(&call).await,
         (Method::GET, ["clients"]) => watch::clients(&call).await,
         (Method::GET, ["activity"]) => watch::activity(&call).await,
         (Method::GET, ["history"]) => watch::history(&call).await,
@@ -134,7 +136,10 @@ async fn route(console: &Console, request: Request<Incoming>) -> Result<Response
         (Method::GET, ["topics", topic, "kind"]) => kinds::describe(&call, topic).await,
         (Method::GET, ["topics", topic, "usage"]) => usage::describe(&call, topic).await,
         (Method::GET, ["topics", topic, "keys"]) => usage::keys(&call, topic).await,
-        (Method::GET, ["topics", topic, "records"]) => return records::respond(&call, topic).await,
+        (Method::GET, ["topics", topic, "records"]) => {
+            return records::respond(&call, &[(*topic).to_owned()]).await;
+        }
+        (Method::GET, ["search"]) => return records::search(&call).await,
         (Method::GET, ["topics", topic, "subjects"]) => encoding::subjects(&call, topic).await,
         (Method::POST, ["topics", topic, "records"]) => produce::send(&call, topic).await,
         (Method::POST, ["topics", topic, "resend"]) => resend::send(&call, topic).await,

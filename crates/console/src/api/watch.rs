@@ -2,6 +2,7 @@
 
 use kalda_extensions::calls::node::{NodeQuery, Series, join};
 use kalda_inspect::calls::{Question, ask_each, questions};
+use kalda_inspect::events::{History, Query};
 use kalda_inspect::health::all_endpoints;
 use kalda_model::BrokerId;
 use serde::de::DeserializeOwned;
@@ -24,6 +25,35 @@ pub(super) async fn alerts(call: &Call<'_>) -> Result<Value, Failure> {
         }));
     }
     Ok(json!({ "alerts": all, "silent": silent }))
+}
+
+/// `GET /api/events`: the recent events of the topic or group in the parameters, or else the latest of all.
+pub(super) async fn events(call: &Call<'_>) -> Result<Value, Failure> {
+    const SHOWN_MAX: usize = 500;
+    let query = match (call.parameters.text("topic"), call.parameters.text("group")) {
+        (Some(topic), _) => Query::Topic(topic.to_owned()),
+        (None, Some(group)) => Query::Group(group.to_owned()),
+        (None, None) => Query::Since(0),
+    };
+    let mut history = History::take(&call.admin().with_timeout(PATIENCE), &query).await?;
+    let left_out =
+        history.events.drain(..history.events.len().saturating_sub(SHOWN_MAX)).next_back();
+    history.since_ms = history.since_ms.max(left_out.map(|seen| seen.row.last_ms));
+    Ok(json!(history))
+}
+
+/// `GET /api/forecast`: when each disk will be full.
+pub(super) async fn forecast(call: &Call<'_>) -> Result<Value, Failure> {
+    let (nodes, _) = query(call, &questions::forecast()).await?;
+    let disks =
+        nodes.iter().flat_map(|(node, all)| all.iter().map(move |forecast| (node, forecast)));
+    let shown = disks.map(|(node, forecast)| {
+        let mut shown = json!(forecast);
+        (shown["node"], shown["text"]) = (node.0.into(), forecast.to_string().into());
+        shown["isWarning"] = forecast.is_warning().into();
+        shown
+    });
+    Ok(shown.collect())
 }
 
 /// `GET /api/clients`: the clients of each broker.

@@ -18,6 +18,7 @@ use kalda_inspect::reader::{End, Gap, Order, ReadError, Reader, Selection, Start
 use kalda_inspect::schemas::Encoded;
 use kalda_inspect::schemas::Schemas;
 use kalda_net::task::spawn_local;
+use kalda_operations::kinds;
 use kalda_web::Body;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -69,8 +70,35 @@ fn line(value: &Value) -> Bytes {
     format!("{value}\n").into()
 }
 
+/// `GET /api/search`: as [`respond`], for a list of `topics`. A name with a star at its end is a prefix.
+pub(crate) async fn search(call: &Call<'_>) -> Result<Response<Body>, Failure> {
+    let words = call.parameters.text("topics").unwrap_or_default().split([',', ' ']);
+    let (prefixes, names): (Vec<&str>, _) =
+        words.filter(|word| !word.is_empty()).partition(|word| word.ends_with('*'));
+    let prefixes =
+        Vec::from_iter(prefixes.iter().map(|word| word.trim_end_matches('*').to_owned()));
+    let mut topics = Vec::from_iter(names.into_iter().map(str::to_owned));
+    if !prefixes.is_empty() {
+        topics.extend(kinds::with_prefixes(&call.admin(), &prefixes).await?);
+    }
+    if let Some(unused) =
+        prefixes.iter().find(|prefix| !topics.iter().any(|name| name.starts_with(*prefix)))
+    {
+        return Err(Failure::input(format!("no topic that you may describe begins with {unused}")));
+    }
+    topics.sort();
+    topics.dedup();
+    if topics.is_empty() || ["live", "all"].iter().any(|name| call.parameters.text(name).is_some())
+    {
+        return Err(Failure::input(
+            "a search needs topics, and has no live view or download".to_owned(),
+        ));
+    }
+    respond(call, &topics).await
+}
+
 /// `GET /api/topics/{topic}/records`: a line of JSON for each record and each gap, and one at the end.
-pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Body>, Failure> {
+pub(crate) async fn respond(call: &Call<'_>, topics: &[String]) -> Result<Response<Body>, Failure> {
     let parameters = &call.parameters;
     let (from, at) = (parameters.text("from").unwrap_or("newest"), parameters.parsed("at")?);
     let [is_tail, is_download, is_whole] =
@@ -93,21 +121,25 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
         part: if is_whole || is_download { Part::Whole } else { Part::Beginning },
         schemas: call.schemas(),
     };
-    let selection = Selection {
-        isolation_level: None,
-        topic: topic.to_owned(),
-        partition: parameters.parsed("partition")?,
-        start,
-        end,
-        since_ms: at.filter(|_| from == "time" && !is_tail),
-        until_ms: None,
-        keys: parameters.text("key").into(),
-        filter: RecordFilter::parse(parameters.text("q").unwrap_or_default())
-            .map_err(Failure::input)?,
-        schemas: Arc::clone(&shown.schemas),
-        loads_schemas: true,
-        patience: PATIENCE,
+    let select = |topic: &String| {
+        Ok(Selection {
+            isolation_level: None,
+            topic: topic.clone(),
+            partition: parameters.parsed("partition")?,
+            start: start.clone(),
+            end,
+            since_ms: at.filter(|_| from == "time" && !is_tail),
+            until_ms: None,
+            keys: parameters.text("key").into(),
+            filter: RecordFilter::parse(parameters.text("q").unwrap_or_default())
+                .map_err(Failure::input)?,
+            schemas: Arc::clone(&shown.schemas),
+            loads_schemas: true,
+            patience: PATIENCE,
+        })
     };
+    let mut selections: Vec<Selection> =
+        topics.iter().map(select).collect::<Result<_, Failure>>()?;
     let place = call.take_scan()?;
     let sessions = &call.console.sessions;
     let (changes, seen) =
@@ -117,10 +149,12 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
     let (lines, client) = (Lines(lines), call.account.reading()?);
     spawn_local(async move {
         let read = async {
-            match Reader::open(&client, selection).await? {
+            let Some(only) = selections.pop_if(|_| is_tail || is_download) else {
+                return scan::search(&client, selections, (order, limit), (&shown, &lines)).await;
+            };
+            match Reader::open(&client, only).await? {
                 reader if is_tail => tail::run(reader, &shown, &lines, is_allowed).await,
-                reader if is_download => scan::download(reader, &shown, &lines).await,
-                reader => scan::search(reader, (order, limit), &shown, &lines).await,
+                reader => scan::download(reader, &shown, &lines).await,
             }
         };
         let _closed = match Box::pin(read).await {

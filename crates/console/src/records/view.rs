@@ -48,6 +48,7 @@ pub(super) fn record(record: &ConsumedRecord, schemas: &Schemas, part: Part) -> 
         json!([String::from_utf8_lossy(name), data(value.as_deref(), part)])
     };
     json!({
+        "topic": &*record.partition.topic,
         "partition": record.partition.partition,
         "offset": record.offset.0,
         "timestamp": record.timestamp,

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use kalda_extensions::calls::node::{COORDINATOR_MEMORY, COORDINATOR_PERCENT_MAX};
+use kalda_extensions::events::Subject;
+use kalda_extensions::events::trouble::Trouble;
 use kalda_inspect::health::alerts::UNLOADED;
 use serde_json::{Value, json};
 
@@ -72,16 +74,11 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    /// The alerts of this moment. `full_in_s` returns when a disk will be full, if it fills up.
-    pub(super) fn apply(
-        &mut self,
-        now_ms: i64,
-        measured: &Measured,
-        full_in_s: impl Fn(&str) -> Option<f64>,
-    ) -> Vec<Alert> {
+    /// The alerts of this moment.
+    pub(super) fn apply(&mut self, now_ms: i64, measured: &Measured) -> Vec<Alert> {
         let mut all = Vec::new();
         partitions(measured, &mut all);
-        disks(measured, full_in_s, &mut all);
+        disks(measured, &mut all);
         self.early_deletions(now_ms, measured, &mut all);
         certificates(now_ms, measured, &mut all);
         all.extend(tier(measured));
@@ -90,10 +87,20 @@ impl Rules {
         all.extend(coordinator_memory(measured));
         all.extend(measured.unloaded.iter().map(unloaded));
         all.extend(measured.failed_jobs.iter().map(failed_job));
+        all.extend(measured.trouble.iter().map(of_trouble));
         self.groups.retain(|name, _| measured.groups.contains_key(name));
         for (name, group) in &measured.groups {
             let remembered = self.groups.entry(name.clone()).or_default();
-            all.extend(remembered.check(now_ms, name, group));
+            let is_its =
+                |trouble: &&Trouble| matches!(&trouble.subject, Subject::Group(id) if id == name);
+            let lag = remembered.check(now_ms, name, group);
+            // More consumers or a skipped record do not help a group that keeps rebalancing.
+            all.extend(lag.map(|lag| match measured.trouble.iter().find(is_its) {
+                Some(trouble) => {
+                    lag.advising(&format!("The {}. {}", trouble.text, trouble.remedy), "")
+                }
+                None => lag,
+            }));
             all.extend(super::groups::failed(name, group));
         }
         let key = |alert: &Alert| (alert.rule, alert.subject.clone());
@@ -148,6 +155,16 @@ pub(super) fn quoted(text: &str) -> String {
         true => text.to_owned(),
         false => format!("'{}'", text.replace('\'', r"'\''")),
     }
+}
+
+fn of_trouble(Trouble { rule, subject, text, remedy }: &Trouble) -> Alert {
+    let (name, command) = match subject {
+        Subject::Group(id) => (id, format!("group describe {} --events", quoted(id))),
+        Subject::Topic(name, _) => (name, format!("topic describe {name} --events")),
+        Subject::Transaction(id) => (id, format!("events --match={}", quoted(id))),
+        Subject::Cluster => (&String::new(), "events".to_owned()),
+    };
+    alert(rule.name(), name, text.clone(), command).advising(remedy, "")
 }
 
 fn tier(measured: &Measured) -> Option<Alert> {
@@ -266,7 +283,7 @@ fn bring_back(partitions: &Unavailable) -> String {
     }
 }
 
-fn disks(measured: &Measured, full_in_s: impl Fn(&str) -> Option<f64>, all: &mut Vec<Alert>) {
+fn disks(measured: &Measured, all: &mut Vec<Alert>) {
     for (path, disk) in &measured.disks {
         let full = |text| {
             let found = alert("DiskFull", path, text, "partition sizes".to_owned());
@@ -302,10 +319,10 @@ fn disks(measured: &Measured, full_in_s: impl Fn(&str) -> Option<f64>, all: &mut
             let free = disk.free / disk.total * 100.0;
             let text = format!("the disk of {path} has only {free:.1} % of free space");
             all.push(Alert { is_critical: true, ..full(text) });
-        } else if let Some(left_s) = full_in_s(path).filter(|left_s| *left_s < DAY_S) {
-            let hours = (left_s / 3600.0).ceil();
-            let text = format!("the disk of {path} will be full in {hours} h at the current rate");
-            all.push(full(text));
+        } else if let Some(forecast) =
+            measured.forecasts.iter().find(|it| it.path == *path && it.is_warning())
+        {
+            all.push(full(format!("the disk of {path} {forecast}")));
         }
     }
 }
@@ -332,30 +349,11 @@ fn certificates(now_ms: i64, measured: &Measured, all: &mut Vec<Alert>) {
     }
 }
 
-/// When a disk will be full, in seconds, from the free space over time. `None` if it does not fill
-/// up, or if half an hour is not known yet.
-pub(super) fn full_in_s(free: &[(i64, f64)]) -> Option<f64> {
-    const KNOWN_MS_MIN: i64 = 1_800_000;
-    let (first, last) = (free.first()?, free.last()?);
-    if last.0 - first.0 < KNOWN_MS_MIN {
-        return None;
-    }
-    // The line with the least squares, so that one deleted segment does not hide the trend.
-    let count = free.len() as f64;
-    let mean_s = free.iter().map(|(at, _)| (at - first.0) as f64 / 1e3).sum::<f64>() / count;
-    let mean = free.iter().map(|(_, free)| free).sum::<f64>() / count;
-    let (mut product, mut square) = (0.0, 0.0);
-    for (at, free) in free {
-        let from_mean = (at - first.0) as f64 / 1e3 - mean_s;
-        product += from_mean * (free - mean);
-        square += from_mean * from_mean;
-    }
-    let per_s = product / square;
-    (per_s < 0.0).then(|| last.1 / -per_s)
-}
-
 #[cfg(test)]
 mod tests {
+    use kalda_extensions::calls::forecast::Forecast;
+    use kalda_extensions::events::trouble::Rule;
+
     use super::super::measured::Disk;
     use super::*;
 
@@ -366,7 +364,7 @@ mod tests {
         let mut rules = Rules::default();
         let mut last = Vec::new();
         for step in 1..=steps {
-            last = rules.apply(step * STEP_MS, &at(step), |_| None);
+            last = rules.apply(step * STEP_MS, &at(step));
         }
         last.iter().map(|alert| alert.rule).collect()
     }
@@ -492,19 +490,57 @@ mod tests {
 
     #[test]
     fn a_disk_that_fills_up_is_reported_a_day_before() {
-        let minutes = |count: i64, per_minute: f64| -> Vec<(i64, f64)> {
-            (0..count).map(|at| (at * 60_000, 1e6 - at as f64 * per_minute)).collect()
+        let alerts = |days: i64| {
+            let disk = Disk { total: 100.0, free: 50.0, ..Disk::default() };
+            let (path, full_in_ms) = ("d".to_owned(), Some(days * 86_400_000));
+            let forecasts = vec![Forecast {
+                path: path.clone(),
+                known_ms: 86_400_000,
+                full_in_ms,
+                ..Forecast::default()
+            }];
+            let measured =
+                Measured { disks: [(path, disk)].into(), forecasts, ..Measured::default() };
+            let mut rules = Rules::default();
+            rules.apply(0, &measured);
+            rules.apply(PATIENCE_MS, &measured)
         };
-        assert_eq!(full_in_s(&minutes(20, 100.0)), None);
-        assert_eq!(full_in_s(&minutes(61, -100.0)), None);
-        let left = full_in_s(&minutes(61, 100.0)).unwrap();
-        assert!((left / 60.0 - 9_940.0).abs() < 0.1, "{left}");
-        let disk = Disk { total: 100.0, free: 50.0, ..Disk::default() };
-        let measured = Measured { disks: [("d".to_owned(), disk)].into(), ..Measured::default() };
-        let mut rules = Rules::default();
-        rules.apply(0, &measured, |_| Some(3_000.0));
-        let alerts = rules.apply(PATIENCE_MS, &measured, |_| Some(3_000.0));
-        assert_eq!(alerts[0].text, "the disk of d will be full in 1 h at the current rate");
-        assert_eq!(rules.apply(PATIENCE_MS, &measured, |_| Some(2.0 * DAY_S)), []);
+        assert_eq!(
+            alerts(7)[0].text,
+            "the disk of d will be full in about 7 days, if it grows as in the last 24 h"
+        );
+        assert_eq!(alerts(8), []);
+    }
+
+    #[test]
+    fn the_lag_of_a_group_that_keeps_rebalancing_gets_the_remedy_for_that() {
+        let mut measured = Measured::of(
+            "kafka_consumergroup_members{consumergroup=\"g\"} 1\n\
+             kalda_consumergroup_threshold_records{consumergroup=\"g\"} 5\n\
+             kalda_consumergroup_lag_records{consumergroup=\"g\",topic=\"t\",partition=\"0\"} 9\n",
+        );
+        let advice = |measured: &Measured| {
+            let mut rules = Rules::default();
+            rules.apply(0, measured);
+            Vec::from_iter(
+                rules
+                    .apply(PATIENCE_MS, measured)
+                    .into_iter()
+                    .map(|alert| (alert.rule, alert.advice)),
+            )
+        };
+        assert!(advice(&measured)[0].1.starts_with("Each partition has its own consumer"));
+        let (text, remedy) = ("group g keeps rebalancing".to_owned(), "Poll.".to_owned());
+        measured.trouble.push(Trouble {
+            rule: Rule::UnstableGroup,
+            subject: Subject::Group("g".to_owned()),
+            text,
+            remedy,
+        });
+        let expected = [
+            ("UnstableGroup", "Poll."),
+            ("LagAboveThreshold", "The group g keeps rebalancing. Poll."),
+        ];
+        assert_eq!(advice(&measured), expected.map(|(rule, advice)| (rule, advice.to_owned())));
     }
 }

@@ -92,8 +92,10 @@ impl Remembered {
                     "group {name} is {minutes} min behind in {names}, and falls back further"
                 );
                 let fix = format!("group alter {} -c {}=3600000", quoted(name), Threshold::MS);
-                of_group("GrowingLag", name, text)
-                    .advising("Add consumers. If this group may be an hour behind:", &fix)
+                of_group("GrowingLag", name, text).advising(
+                    &format!("{}. If this group may be an hour behind:", speed_up(group)),
+                    &fix,
+                )
             })
     }
 }
@@ -135,8 +137,16 @@ fn above_threshold(name: &str, group: &Group) -> Option<Alert> {
     Some(if group.members == 0.0 {
         without_members(found, name)
     } else {
-        found.advising("Add consumers, or raise the setting.", "")
+        found.advising(&format!("{}, or raise the setting.", speed_up(group)), "")
     })
+}
+
+/// A consumer without a partition of its own reads nothing.
+fn speed_up(group: &Group) -> &'static str {
+    match group.is_shared || group.members < group.partitions {
+        true => "Add consumers",
+        false => "Each partition has its own consumer, so add partitions or speed up the handler",
+    }
 }
 
 fn of_group(rule: &'static str, name: &str, text: String) -> Alert {
@@ -164,7 +174,7 @@ fn worst(
 }
 
 fn names(partitions: &[(&TopicPartition, &Behind)]) -> String {
-    some_of(&Vec::from_iter(partitions.iter().map(|(at, _)| at)))
+    some_of(partitions.iter().map(|(at, _)| at))
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_extensions::calls::forecast::Forecast;
+use kalda_extensions::events::trouble::Trouble;
 use kalda_inspect::lag::{Threshold, Total};
 use kalda_model::TopicPartition;
 use serde::Serialize;
@@ -16,6 +18,8 @@ const CLIENT_VALUES_MAX: usize = 20_000;
 /// The values of one moment.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct Measured {
+    pub(super) trouble: Vec<Trouble>,
+    pub(super) forecasts: Vec<Forecast>,
     /// The fenced brokers, if this broker reports them.
     pub(super) fenced: Vec<String>,
     /// Partitions without a leader.
@@ -94,6 +98,8 @@ pub(super) struct Group {
     pub(super) threshold: Threshold,
     /// The partitions in which it has records to read.
     pub(super) behind: BTreeMap<TopicPartition, Behind>,
+    /// The number of its partitions with a known lag.
+    pub(super) partitions: f64,
     /// The failed records of a share group.
     pub(super) failed: i64,
     /// The time until retention can delete one of them.
@@ -135,6 +141,7 @@ impl Group {
             Some(TopicPartition::new(line.label("topic")?, line.label("partition")?.parse().ok()?))
         };
         let value = line.value;
+        self.partitions += f64::from(line.name == "kalda_consumergroup_lag_records");
         match line.name {
             "kafka_consumergroup_members" => self.members = value,
             "kalda_consumergroup_state" => {
@@ -280,7 +287,6 @@ impl Measured {
         all.extend(
             self.disks.values().filter_map(used).reduce(f64::max).map(|it| ("disk".to_owned(), it)),
         );
-        all.extend(self.disks.iter().map(|(path, disk)| (format!("free {path}"), disk.free)));
         // An unknown lag leaves a gap in the graph.
         let known = self
             .groups

@@ -15,7 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_env::{Clock, Disk};
+use kalda_extensions::calls::forecast::Forecast;
 use kalda_extensions::calls::node::{CLOCK, NodeQuery, Series};
+use kalda_extensions::events::trouble::Trouble;
 use kalda_model::CollectTree as _;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -23,7 +25,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 
 use crate::history::History;
-use alerts::{Rules, full_in_s};
+use alerts::Rules;
 use measured::Measured;
 
 use alerts::Alert;
@@ -38,8 +40,6 @@ const PAUSE_FACTOR: u32 = 200;
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The history has 31 days.
 const HOURS_MAX: i64 = 31 * 24;
-/// The trend of a disk is that of the last hours.
-const TREND_MS: i64 = 6 * 3_600_000;
 
 /// The surroundings of the watch.
 #[derive(Debug)]
@@ -52,6 +52,17 @@ pub struct Surroundings {
     pub path: Option<PathBuf>,
     /// Where alerts are sent.
     pub webhook: Option<Webhook>,
+}
+
+/// What the node says about itself at one moment.
+#[derive(Debug)]
+pub struct Look {
+    /// In the format of Prometheus.
+    pub metrics: String,
+    /// What its recent events show.
+    pub trouble: Vec<Trouble>,
+    /// Of its log directories.
+    pub forecasts: Vec<Forecast>,
 }
 
 /// The history and the alerts of a node.
@@ -83,23 +94,23 @@ impl Watch {
         Self { surroundings, state: Mutex::default() }
     }
 
-    /// Measures the node until the future is dropped. `page` returns its metrics in the format of
-    /// Prometheus.
-    pub async fn run(self: &Arc<Self>, page: impl AsyncFn() -> String) {
+    /// Measures the node until the future is dropped.
+    pub async fn run(self: &Arc<Self>, mut look: impl AsyncFnMut() -> Look) {
         loop {
             let start = Instant::now();
             // Waiting for a silent broker or a slow disk is no work, and alerts matter most then.
-            let (mut work, mut writing) = (Duration::ZERO, pin!(page()));
+            let (mut work, mut writing) = (Duration::ZERO, pin!(look()));
             let page = poll_fn(|context| {
                 let begun = Instant::now();
                 let polled = writing.as_mut().poll(context);
                 work += begun.elapsed();
                 polled
             });
-            let (page, begun) = (page.await, Instant::now());
-            let (watch, measured) = (Arc::clone(self), Measured::of(&page));
+            let (Look { metrics, trouble, forecasts }, begun) = (page.await, Instant::now());
+            let (watch, measured) =
+                (Arc::clone(self), Measured { trouble, forecasts, ..Measured::of(&metrics) });
             let pause = ((work + begun.elapsed()) * PAUSE_FACTOR).clamp(INTERVAL, PAUSE_MAX);
-            drop(page);
+            drop(metrics);
             // Another thread waits for the disk.
             let alerts = spawn_blocking(move || watch.observe(measured)).await.unwrap_or_default();
             if let Some(webhook) = &self.surroundings.webhook {
@@ -112,12 +123,8 @@ impl Watch {
     fn observe(&self, measured: Measured) -> Vec<Alert> {
         let now_ms = self.surroundings.clock.wall_ms().0;
         let mut state = self.state.lock();
-        let State { history, rules, before, .. } = &mut *state;
-        let full = |path: &str| {
-            let free = history.as_ref()?.read(&format!("free {path}"), now_ms - TREND_MS, now_ms);
-            full_in_s(&free.ok()?)
-        };
-        let alerts = rules.apply(now_ms, &measured, full);
+        let State { rules, before, .. } = &mut *state;
+        let alerts = rules.apply(now_ms, &measured);
         let series = before
             .as_ref()
             .map(|(at, before)| measured.series(before, ((now_ms - at) as f64 / 1e3).max(1.0)));

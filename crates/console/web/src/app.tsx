@@ -15,6 +15,7 @@ import { Login } from "./pages/login";
 import { Moves } from "./pages/moves";
 import { Queues } from "./pages/queues";
 import { Schemas } from "./pages/schemas";
+import { SearchTopics } from "./pages/search";
 import { Settings } from "./pages/settings";
 import { Topic } from "./pages/topic";
 import { Topics } from "./pages/topics";
@@ -43,6 +44,7 @@ function page({ parts, query }: Place) {
   const [kind, name] = parts;
   if (!kind) return <Cluster />;
   if (kind === "topics") return name ? <Topic key={name} name={name} query={query} /> : <Topics />;
+  if (kind === "search") return <SearchTopics query={query} />;
   if (kind === "groups") return name ? <Group key={name} name={name} /> : <Groups />;
   if (kind === "queues") return <Queues />;
   if (kind === "schemas") return <Schemas query={query} />;

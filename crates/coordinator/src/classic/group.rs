@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use kalda_extensions::events::Actor;
 use kalda_model::{MonotonicMs, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::join_group::JoinGroupRequestProtocol;
@@ -161,6 +162,16 @@ impl ClassicGroup {
             .values()
             .map(|member| &member.assignment)
             .filter(move |it| is_of_consumers && !it.is_empty())
+    }
+
+    /// Each member with its assignors and their metadata.
+    pub(crate) fn offers(&self) -> impl Iterator<Item = (Actor, &[(String, Bytes)])> {
+        self.members.values().map(|member| (member.actor(), &*member.protocols))
+    }
+
+    /// The member with this instance id.
+    pub(crate) fn holder(&self, instance_id: &str) -> Option<Actor> {
+        self.members.get(self.static_members.get(instance_id)?).map(Member::actor)
     }
 
     pub(crate) fn member_count(&self) -> usize {
@@ -429,6 +440,7 @@ impl ClassicGroup {
             let mut member = Member {
                 id: logged.member_id.clone(),
                 instance_id: logged.group_instance_id.clone(),
+                user: std::sync::Arc::default(),
                 client_id: logged.client_id.clone(),
                 client_host: logged.client_host.clone(),
                 // Version 0 has one timeout for both.

@@ -2,15 +2,21 @@
 //!
 //! Called by the shard. New members wait in the group; `rebalance` returns their responses.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::join_group::{
     JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember,
 };
+use kalda_protocol::stored::consumer_protocol::ConsumerProtocolSubscription;
+use kalda_protocol::stored::decode_versioned_lenient;
 
 use super::group::{ClassicGroup, GroupState, Membership};
 use super::member::{Member, WaitingJoin};
 use crate::decision::Turn;
+use crate::members::sorted;
+use crate::rebalances::Reason;
 use crate::records::NAME_BYTES_MAX;
 use crate::request::{Caller, ReplyTo};
 
@@ -92,6 +98,7 @@ impl ClassicGroup {
         if !self.has_room_for(&request.member_id, turn.settings.max_group_size) {
             if self.members.contains_key(&request.member_id) {
                 self.remove_member(&request.member_id, turn);
+                turn.cause(&self.id, Reason::rejoined(request.reason.as_deref()));
                 self.rebalance_or_complete_join(turn);
             }
             return join.refuse(ErrorCode::GroupMaxSizeReached, "", turn);
@@ -164,9 +171,30 @@ impl ClassicGroup {
             GroupState::PreparingRebalance
             | GroupState::CompletingRebalance
             | GroupState::Stable => {
+                // The others follow a rebalance that has begun.
+                if self.state != GroupState::PreparingRebalance {
+                    turn.cause(&self.id, self.why_rejoined(request));
+                }
                 self.update_member(join, member_id, turn);
                 self.rebalance_or_complete_join(turn);
             }
+        }
+    }
+
+    /// The metadata of a consumer also has the partitions that it owns, so only its topics are compared.
+    fn why_rejoined(&self, request: &JoinGroupRequest) -> Reason {
+        let topics = |metadata: &Bytes| {
+            let subscription =
+                decode_versioned_lenient::<ConsumerProtocolSubscription>(metadata.clone());
+            subscription.ok().filter(|_| self.is_consumer_group()).map(|it| sorted(it.topics))
+        };
+        let known =
+            self.members.get(&request.member_id).and_then(|member| member.protocols.first());
+        let wanted = request.protocols.first().and_then(|offer| topics(&offer.metadata));
+        if known.and_then(|(_, metadata)| topics(metadata)) == wanted {
+            Reason::rejoined(request.reason.as_deref())
+        } else {
+            Reason::Subscribed
         }
     }
 
@@ -198,6 +226,7 @@ impl ClassicGroup {
         let mut member = Member {
             id: member_id.clone(),
             instance_id: request.group_instance_id.clone(),
+            user: Arc::clone(&join.caller.user),
             client_id: join.caller.client_id.clone(),
             client_host: join.caller.client_host.clone(),
             rebalance_timeout_ms: join.rebalance_timeout_ms(),
@@ -211,6 +240,7 @@ impl ClassicGroup {
         };
         member.offer(&request.protocols);
         self.members.insert(member_id, member);
+        turn.cause(&self.id, Reason::Joined);
         self.rebalance_or_complete_join(turn);
     }
 
@@ -218,6 +248,7 @@ impl ClassicGroup {
     pub(super) fn update_member(&mut self, join: Join<'_>, member_id: &str, turn: &mut Turn<'_>) {
         let Some(member) = self.members.get_mut(member_id) else { return };
         member.offer(&join.request.protocols);
+        member.user = Arc::clone(&join.caller.user);
         member.rebalance_timeout_ms = join.rebalance_timeout_ms();
         member.session_timeout_ms = join.request.session_timeout_ms;
         if let Some(earlier) = member.waiting_join.replace(join.waiting()) {

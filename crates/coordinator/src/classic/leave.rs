@@ -8,6 +8,7 @@ use kalda_protocol::messages::leave_group::{
 
 use super::group::{ClassicGroup, GroupState, Membership};
 use crate::decision::Turn;
+use crate::rebalances::Reason;
 
 /// From this version on, a request names several members, each with its own error code.
 const BATCH_SINCE: i16 = 3;
@@ -101,6 +102,7 @@ impl ClassicGroup {
             let holder = instance_id.and_then(|id| self.static_members.get(id)).cloned();
             let Some(holder) = holder else { return ErrorCode::UnknownMemberId };
             self.remove_member(&holder, turn);
+            turn.cause(&self.id, Reason::Evicted);
             return ErrorCode::None;
         }
         if self.pending_joins.remove(&identity.member_id).is_some() {
@@ -110,6 +112,9 @@ impl ClassicGroup {
             Membership { member_id: &identity.member_id, instance_id, generation: self.generation };
         match self.check_member(sender) {
             Ok(()) => {
+                let member = self.members.get(&identity.member_id);
+                let interval_ms = member.map_or(0, |member| member.rebalance_timeout_ms);
+                turn.cause(&self.id, Reason::left(identity.reason.as_deref(), interval_ms));
                 self.remove_member(&identity.member_id, turn);
                 ErrorCode::None
             }

@@ -1,6 +1,9 @@
 //! One member of a classic group. Owned by its group.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use kalda_extensions::events::Actor;
 use kalda_model::MonotonicMs;
 use kalda_protocol::messages::join_group::JoinGroupRequestProtocol;
 
@@ -23,6 +26,8 @@ pub(crate) struct Member {
     pub(crate) id: String,
     /// `group.instance.id` of a static member.
     pub(crate) instance_id: Option<String>,
+    /// Not logged, so a new coordinator knows it only after the next join.
+    pub(crate) user: Arc<str>,
     pub(crate) client_id: String,
     pub(crate) client_host: String,
     pub(crate) rebalance_timeout_ms: i32,
@@ -41,6 +46,10 @@ pub(crate) struct Member {
 }
 
 impl Member {
+    pub(crate) fn actor(&self) -> Actor {
+        Actor::new(&self.user, &self.client_id, &self.client_host)
+    }
+
     /// When the session expires. A member that waits for a response cannot send heartbeats, so its
     /// session does not expire. The exception is the first join, because the client may be gone.
     pub(crate) fn expires_at_ms(&self) -> Option<MonotonicMs> {

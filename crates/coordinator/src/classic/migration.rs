@@ -2,6 +2,7 @@
 //! decides whether a conversion is allowed.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kalda_metadata::Image;
@@ -24,6 +25,7 @@ use crate::consumer::{ConsumerMember, ConsumerState, Current, client_assignment}
 use crate::decision::{CoordinatorRecord, Turn};
 use crate::members::Partitions;
 use crate::members::sorted;
+use crate::rebalances::Reason;
 
 const OTHER_ASSIGNOR: &str = "an unsupported custom assignor is in use. Please refer to the documentation or switch to a default assignor before re-attempting the upgrade";
 
@@ -217,6 +219,7 @@ impl ClassicGroup {
         turn.respond(join.token, response);
         // The member learns from its next request that it must rejoin, like all others.
         if moves {
+            turn.cause(id, Reason::Restarted);
             group.prepare_rebalance(turn);
         }
         group
@@ -282,6 +285,7 @@ impl Member {
         let mut member = Self {
             id: member_id.to_owned(),
             instance_id: metadata.instance_id.clone(),
+            user: Arc::default(),
             client_id: metadata.client_id.clone(),
             client_host: metadata.client_host.clone(),
             rebalance_timeout_ms: metadata.rebalance_timeout_ms,
@@ -304,6 +308,7 @@ impl Member {
         let mut member = Self {
             id: member_id.to_owned(),
             instance_id: request.group_instance_id.clone(),
+            user: Arc::clone(&join.caller.user),
             client_id: join.caller.client_id.clone(),
             client_host: join.caller.client_host.clone(),
             rebalance_timeout_ms: join.rebalance_timeout_ms(),

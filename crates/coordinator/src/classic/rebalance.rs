@@ -4,8 +4,10 @@ use kalda_protocol::ErrorCode;
 
 use super::group::{ClassicGroup, GroupState, JoinTimer};
 use super::join::join_error;
+use super::member::Member;
 use super::sync::sync_error;
 use crate::decision::Turn;
+use crate::rebalances::Reason;
 
 impl ClassicGroup {
     /// Called when the members change: starts a join phase, or ends the current one if all members
@@ -24,6 +26,7 @@ impl ClassicGroup {
         let is_assigned =
             matches!(self.state, GroupState::CompletingRebalance | GroupState::Stable);
         if is_assigned && topics.iter().any(|topic| self.is_subscribed_to(topic)) {
+            turn.cause(&self.id, Reason::Topics);
             self.prepare_rebalance(turn);
         }
     }
@@ -82,7 +85,7 @@ impl ClassicGroup {
             .map(|member| member.id.clone())
             .collect();
         for member_id in absent {
-            self.remove_member(&member_id, turn);
+            self.expel(&member_id, late, turn);
         }
         if !self.members.is_empty() && !self.elect_joined_leader() {
             // Only static members are left, and none has rejoined. Wait until one does or its
@@ -135,6 +138,19 @@ impl ClassicGroup {
         self.sync_deadline_ms = Some(turn.now_ms() + timeout_ms);
     }
 
+    /// Removes a member that has missed a deadline.
+    pub(super) fn expel(
+        &mut self,
+        member_id: &str,
+        why: fn(&Member) -> Reason,
+        turn: &mut Turn<'_>,
+    ) {
+        if let Some(member) = self.members.get(member_id) {
+            turn.cause_by(&self.id, Some(member.actor()), why(member));
+        }
+        self.remove_member(member_id, turn);
+    }
+
     /// Removes a member and returns errors for its waiting requests. The caller starts the
     /// rebalance.
     pub(super) fn remove_member(&mut self, member_id: &str, turn: &mut Turn<'_>) {
@@ -166,4 +182,13 @@ impl ClassicGroup {
             }
         }
     }
+}
+
+pub(super) fn late(member: &Member) -> Reason {
+    Reason::Late { interval_ms: member.rebalance_timeout_ms }
+}
+
+pub(super) fn silent(member: &Member) -> Reason {
+    let (timeout_ms, is_static) = (member.session_timeout_ms, member.instance_id.is_some());
+    Reason::Silent { timeout_ms, setting: "session.timeout.ms", is_static }
 }

@@ -7,6 +7,7 @@ use super::group::{ClassicGroup, GroupState};
 use super::join::{Join, join_error};
 use super::sync::sync_error;
 use crate::decision::Turn;
+use crate::rebalances::Reason;
 
 /// From this version on, the response can tell the leader to skip the assignment.
 const SKIP_ASSIGNMENT_SINCE: i16 = 9;
@@ -23,17 +24,16 @@ impl ClassicGroup {
         let old_leader = self.leader.clone();
         self.rename_member(old_id, new_id, turn);
         self.update_member(join, new_id, turn);
-        match self.state {
-            GroupState::Stable if self.protocol == self.vote() => {
-                self.respond_in_stable(join, new_id, old_leader, turn);
-            }
-            // The leader may be assigning partitions to the old member id. The new one would get
-            // none.
-            GroupState::CompletingRebalance => self.prepare_rebalance(turn),
-            GroupState::Stable | GroupState::PreparingRebalance | GroupState::Empty => {
-                self.rebalance_or_complete_join(turn);
-            }
+        if let Some(member) = self.members.get_mut(new_id) {
+            member.client_id.clone_from(&join.caller.client_id);
+            member.client_host.clone_from(&join.caller.client_host);
         }
+        if self.state == GroupState::Stable && self.protocol == self.vote() {
+            return self.respond_in_stable(join, new_id, old_leader, turn);
+        }
+        // During a sync, the leader may be assigning partitions to the old member id. The new one would get none.
+        turn.cause(&self.id, Reason::Restarted);
+        self.rebalance_or_complete_join(turn);
     }
 
     fn rename_member(&mut self, old_id: &str, new_id: &str, turn: &mut Turn<'_>) {

@@ -9,6 +9,7 @@ use kalda_protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
 use super::group::{ClassicGroup, GroupState, Membership};
 use crate::decision::Turn;
+use crate::rebalances::Reason;
 use crate::request::ReplyTo;
 
 /// An error response.
@@ -101,7 +102,10 @@ impl ClassicGroup {
     /// Called when the record of the generation could not be appended. The members must rejoin.
     pub(crate) fn on_append_failed(&mut self, turn: &mut Turn<'_>) {
         match self.state {
-            GroupState::CompletingRebalance | GroupState::Stable => self.prepare_rebalance(turn),
+            GroupState::CompletingRebalance | GroupState::Stable => {
+                turn.cause(&self.id, Reason::AppendFailed);
+                self.prepare_rebalance(turn);
+            }
             GroupState::Empty | GroupState::PreparingRebalance => {}
         }
     }

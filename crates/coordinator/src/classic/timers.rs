@@ -5,6 +5,7 @@ use kalda_protocol::ErrorCode;
 
 use super::group::{ClassicGroup, GroupState, JoinTimer};
 use super::join::join_error;
+use super::rebalance::{late, silent};
 use super::sync::sync_error;
 use crate::decision::Turn;
 use crate::request::Reply;
@@ -67,7 +68,7 @@ impl ClassicGroup {
             return;
         }
         for member_id in removed {
-            self.remove_member(&member_id, turn);
+            self.expel(&member_id, silent, turn);
         }
         self.rebalance_or_complete_join(turn);
     }
@@ -104,7 +105,7 @@ impl ClassicGroup {
             return;
         }
         for member_id in missing {
-            self.remove_member(&member_id, turn);
+            self.expel(&member_id, late, turn);
         }
         self.prepare_rebalance(turn);
     }

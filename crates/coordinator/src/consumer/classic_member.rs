@@ -110,6 +110,7 @@ impl ConsumerGroup {
         let change = subscription::put(&mut draft, &member_id, metadata);
         let now = self.advance(&mut draft, &member_id, change, Some(&owned), turn);
         self.deadlines.renew_session(&member_id, turn.now_ms(), request.session_timeout_ms);
+        self.deadlines.set_user(&member_id, &join.caller.user);
         self.deadlines.on_joined(&member_id, turn.now_ms(), join.rebalance_timeout_ms());
         turn.out.records.extend(draft.into_records());
         Ok(ClassicJoin::Response(JoinGroupResponse {

@@ -105,6 +105,7 @@ impl ConsumerGroup {
         let timeout_ms = metadata.rebalance_timeout_ms;
         let change = subscription::put(&mut draft, member_id, metadata);
         self.deadlines.renew_session(member_id, turn.now_ms(), session_ms);
+        self.deadlines.set_user(member_id, &caller.user);
         self.regex_checks.rights.put(member_id, caller.topics.clone());
         let now = self.advance(&mut draft, member_id, change, owned.as_ref(), turn);
         self.deadlines.expect_revocation(member_id, now.owed(), turn.now_ms(), timeout_ms);
@@ -135,7 +136,7 @@ impl ConsumerGroup {
         member_id: &str,
         change: SubscriptionChange,
         owned: Option<&Partitions>,
-        turn: &Turn<'_>,
+        turn: &mut Turn<'_>,
     ) -> Current {
         let image = turn.cx.image;
         draft.drop_unused_regexes();
@@ -144,6 +145,7 @@ impl ConsumerGroup {
             && subscription::metadata_hash(&draft.state, image) != draft.state.group.metadata_hash;
         if resolved || changed || change.needs_epoch(&draft.state, member_id) {
             draft.bump_epoch(image);
+            turn.cause(draft.group, change.reason());
         }
         self.seen_metadata = Some(image.end_offset);
         if wait_ms(&draft.state, draft.group, turn).is_none() {

@@ -18,12 +18,14 @@ mod state;
 mod subscription;
 mod views;
 
+use kalda_extensions::events::Actor;
 use kalda_model::{MonotonicMs, Offset, TopicId};
 use kalda_protocol::ErrorCode;
 
 use crate::classic::{ClassicGroup, Membership};
-use crate::deadlines::Deadlines;
+use crate::deadlines::{Deadlines, Expired};
 use crate::decision::Turn;
+use crate::rebalances::Reason;
 use regex::RegexChecks;
 
 pub(crate) use assignor::ASSIGNORS;
@@ -100,9 +102,39 @@ impl ConsumerGroup {
     }
 
     /// Returns the members with an expired deadline. The caller removes them from the group.
-    pub(crate) fn take_expired(&mut self, now_ms: MonotonicMs) -> Vec<String> {
+    pub(crate) fn take_expired(&mut self, id: &str, turn: &mut Turn<'_>) -> Vec<String> {
         let members = &self.state.members;
-        self.deadlines.take_expired(|id| members.get(id).map(|it| it.current.owed()), now_ms)
+        let owed_by = |id: &str| members.get(id).map(|it| it.current.owed());
+        let expired = self.deadlines.take_expired(owed_by, turn.now_ms());
+        for Expired { member_id, user, is_silent } in &expired {
+            let Some(member) = members.get(member_id) else { continue };
+            let (own, is_static) = (&member.metadata, member.metadata.instance_id.is_some());
+            let (timeout_ms, setting) = match member.classic() {
+                Some(classic) => (classic.session_timeout_ms, "session.timeout.ms"),
+                None => (
+                    turn.settings.session_timeout_ms(turn.cx.image, id),
+                    "the group's consumer.session.timeout.ms",
+                ),
+            };
+            let reason = match is_silent {
+                true => Reason::Silent { timeout_ms, setting, is_static },
+                false => Reason::Late { interval_ms: own.rebalance_timeout_ms },
+            };
+            turn.cause_by(id, Some(Actor::new(user, &own.client_id, &own.client_host)), reason);
+        }
+        expired.into_iter().map(|expired| expired.member_id).collect()
+    }
+
+    /// A member in an event.
+    pub(crate) fn actor(&self, member_id: &str) -> Option<Actor> {
+        let own = &self.state.members.get(member_id)?.metadata;
+        Some(Actor::new(self.deadlines.user(member_id), &own.client_id, &own.client_host))
+    }
+
+    /// Why a member leaves. `said` is its own reason.
+    pub(crate) fn why_left(&self, member_id: &str, said: Option<&str>) -> Reason {
+        let member = self.state.members.get(member_id);
+        Reason::left(said, member.map_or(0, |member| member.metadata.rebalance_timeout_ms))
     }
 
     /// Removes the deadlines of a member.
@@ -145,6 +177,7 @@ impl ConsumerGroup {
         let mut draft = Draft::new(id, &self.state);
         if self.refresh_regexes(&mut draft, turn) {
             draft.bump_epoch(turn.cx.image);
+            turn.cause(id, Reason::Topics);
         }
         turn.out.records.extend(draft.into_records());
     }

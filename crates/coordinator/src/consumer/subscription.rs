@@ -8,6 +8,7 @@ use super::{Draft, assignor};
 use crate::assignment_interval::target_time;
 use crate::decision::Turn;
 use crate::members::hash_topics;
+use crate::rebalances::Reason;
 
 /// The metadata of a member that has not sent anything. The defaults of the message are empty
 /// strings instead of null.
@@ -31,6 +32,17 @@ pub(super) struct SubscriptionChange {
 }
 
 impl SubscriptionChange {
+    /// Why the group gets a new epoch.
+    pub(super) fn reason(self) -> Reason {
+        if self.is_new {
+            Reason::Joined
+        } else if self.names || self.regex {
+            Reason::Subscribed
+        } else {
+            Reason::Topics
+        }
+    }
+
     /// Whether the group needs a new epoch. An unresolved regular expression does not, because
     /// resolving it starts a new epoch anyway.
     pub(super) fn needs_epoch(self, state: &ConsumerState, member_id: &str) -> bool {

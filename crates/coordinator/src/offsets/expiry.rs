@@ -19,6 +19,8 @@ pub(crate) enum Expiry {
 /// The expired offsets of one group.
 pub(crate) struct Expired {
     pub(crate) tombstones: Vec<CoordinatorRecord>,
+    /// Their topics, without those that were deleted.
+    pub(crate) topics: Vec<String>,
     /// Whether the group has no other offsets, including those of open transactions.
     pub(crate) all: bool,
 }
@@ -31,9 +33,13 @@ pub(crate) fn expired(
     rule: &ExpiryRule,
     subscribed: impl Fn(&str) -> bool,
 ) -> Expired {
-    let mut found = Expired { tombstones: Vec::new(), all: !store.has_open_transaction(group) };
+    let mut found = Expired {
+        tombstones: Vec::new(),
+        topics: Vec::new(),
+        all: !store.has_open_transaction(group),
+    };
     for (topic, partitions) in store.of_group(group).into_iter().flatten() {
-        let subscribed = subscribed(topic);
+        let (subscribed, before) = (subscribed(topic), found.tombstones.len());
         for (&partition, committed) in partitions {
             let due =
                 !subscribed && rule.is_due(committed) && !store.is_pending(group, topic, partition);
@@ -42,6 +48,9 @@ pub(crate) fn expired(
             } else {
                 found.all = false;
             }
+        }
+        if found.tombstones.len() > before && !super::is_hidden(topic) {
+            found.topics.push(topic.to_string());
         }
     }
     found

@@ -18,6 +18,7 @@ use crate::consumer::ConsumerGroup;
 use crate::decision::Decision;
 use crate::group_request::GroupRequest;
 use crate::members::OffsetRequest;
+use crate::rebalances::Refused;
 use crate::records::NAME_BYTES_MAX;
 use crate::request::{Asked, Growth, ShardResponse, fail};
 use crate::shard::GroupShard;
@@ -95,6 +96,10 @@ impl GroupRequest for OffsetCommitRequest {
             && let Some(group) = shard.groups.get_mut(&self.group_id)
         {
             group.on_commit(&self.member_id, asked.cx.now_ms);
+        }
+        if let Err(error) = checked {
+            let (group, instance_id) = (&*self.group_id, sender.instance_id);
+            shard.explain(Refused { group, instance_id, error, caller: asked.caller }, None);
         }
         out
     }

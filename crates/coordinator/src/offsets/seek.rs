@@ -16,6 +16,7 @@ use crate::classic::{CommitKind, GroupState, Membership};
 use crate::decision::{Decision, Turn};
 use crate::group_request::GroupRequest;
 use crate::migration::fence;
+use crate::rebalances::Reason;
 use crate::request::{Asked, Caller, ShardResponse};
 use crate::shard::GroupShard;
 
@@ -218,6 +219,9 @@ impl GroupShard {
             }));
             let members = Vec::from_iter(group.state.members.keys().cloned());
             fence(&mut self.groups, group, id, &members, &mut turn);
+        }
+        if !removed.is_empty() {
+            turn.cause(id, Reason::Seek);
         }
         let results = response
             .topics

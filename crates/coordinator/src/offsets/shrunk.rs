@@ -36,6 +36,7 @@ impl GroupShard {
             out = turn.out;
             self.rearm(&id);
         }
+        self.follow(&mut out, None, cx);
         out
     }
 

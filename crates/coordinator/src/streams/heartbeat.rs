@@ -22,6 +22,7 @@ use crate::classic::GroupState;
 use crate::decision::{Context, Decision, Turn};
 use crate::group_request::{Beat, GroupRequest};
 use crate::members::MemberState;
+use crate::rebalances::Reason;
 use crate::records;
 use crate::refusal::{Refusal, not_a_member};
 use crate::request::{Asked, Caller, Growth, ReplyTo, ShardResponse, fail};
@@ -166,6 +167,7 @@ impl StreamsGroup {
             self.forget(replaced);
         }
         self.deadlines.renew_session(member_id, now_ms, session_ms);
+        self.deadlines.set_user(member_id, &caller.user);
         if request.shutdown_application {
             self.shutdown_by.get_or_insert_with(|| member_id.to_owned());
         }
@@ -219,7 +221,7 @@ impl StreamsGroup {
         request: &Request,
         admitted: &Admitted,
         owned: Option<&Assignment>,
-        turn: &Turn<'_>,
+        turn: &mut Turn<'_>,
     ) {
         let (id, member_id) = (request.group_id.as_str(), request.member_id.as_str());
         let (settings, image, now_ms) = (&turn.settings.streams, turn.cx.image, turn.now_ms());
@@ -231,6 +233,15 @@ impl StreamsGroup {
         let has_reason =
             admitted.is_new || self.has_warmed_up(&draft.state, member_id, rules.acceptable_lag);
         draft.refresh(&admitted.configured, rules.recorded(), has_reason, image);
+        if draft.state.epoch() != self.state.epoch() {
+            let reason = match (self.state.members.contains_key(member_id), admitted.is_new) {
+                (false, _) => Reason::Joined,
+                (true, true) => Reason::rejoined(None),
+                (true, false) if has_reason => Reason::WarmedUp,
+                (true, false) => Reason::Topics,
+            };
+            turn.cause(id, reason);
+        }
         if self.state.members.is_empty() {
             let delay_ms = settings.initial_rebalance_delay_ms.of(image, id);
             self.first_target_at = Some(now_ms + i64::from(delay_ms));
@@ -343,6 +354,9 @@ impl StreamsGroup {
             self.shutdown_by.get_or_insert_with(|| member_id.to_owned());
         }
         if request.member_epoch == LEAVE {
+            let member = self.state.members.get(member_id);
+            let interval_ms = member.map_or(0, |member| member.metadata.rebalance_timeout_ms);
+            turn.cause(id, Reason::left(None, interval_ms));
             self.remove(id, &[member_id.to_owned()], turn);
         } else if let Some(member) = self.state.members.get(member_id) {
             let mut away = Current {

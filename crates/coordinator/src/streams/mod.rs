@@ -20,13 +20,15 @@ mod status;
 mod tasks;
 mod topology;
 
+use kalda_extensions::events::Actor;
 use kalda_model::{MonotonicMs, Offset};
 use kalda_protocol::ErrorCode;
 
 use crate::classic::Membership;
-use crate::deadlines::Deadlines;
+use crate::deadlines::{Deadlines, Expired};
 use crate::decision::{CoordinatorRecord, Turn};
 use crate::members::OffsetRequest;
+use crate::rebalances::Reason;
 use draft::Draft;
 use offsets::TaskOffsets;
 use tasks::Assignment;
@@ -96,8 +98,20 @@ impl StreamsGroup {
         let members = &self.state.members;
         let owed_by = |id: &str| members.get(id).map(|member| member.current.owed());
         let ended = self.deadlines.take_expired(owed_by, turn.now_ms());
+        for Expired { member_id, user, is_silent } in &ended {
+            let Some(own) = members.get(member_id).map(|member| &member.metadata) else { continue };
+            let timeout_ms = turn.settings.streams.session_timeout_ms.of(turn.cx.image, id);
+            let setting = "the group's streams.session.timeout.ms";
+            let reason = match is_silent {
+                true => {
+                    Reason::Silent { timeout_ms, setting, is_static: own.instance_id.is_some() }
+                }
+                false => Reason::Late { interval_ms: own.rebalance_timeout_ms },
+            };
+            turn.cause_by(id, Some(Actor::new(user, &own.client_id, &own.client_host)), reason);
+        }
         if !ended.is_empty() {
-            self.remove(id, &ended, turn);
+            self.remove(id, &Vec::from_iter(ended.into_iter().map(|it| it.member_id)), turn);
         }
     }
 

@@ -4,6 +4,7 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
+use kalda_extensions::events::Event;
 use kalda_metadata::{Delta, Image};
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset, ProducerEpoch, ProducerId, Uuid, WallMs};
 use kalda_protocol::ErrorCode;
@@ -47,6 +48,8 @@ pub(super) struct Harness {
     member_ids: Cell<u32>,
     /// Requests without a response.
     pub(super) waiting: BTreeSet<Token>,
+    /// The events that no script has shown yet.
+    pub(super) events: Vec<Event>,
 }
 
 /// A request of any type, with its token and client.
@@ -81,6 +84,7 @@ impl Harness {
             fail_next: None,
             member_ids: Cell::new(0),
             waiting: BTreeSet::new(),
+            events: Vec::new(),
         };
         harness.event(|shard, cx| shard.on_loaded(cx));
         harness
@@ -176,6 +180,7 @@ impl Harness {
         }
         self.shard.settle();
         self.shard.assert_measured();
+        self.events.extend(self.shard.take_events());
         self.on_responses(&decision.responses);
     }
 

@@ -253,6 +253,9 @@ impl Run {
                 self.rights.lock().unwrap().insert(line.word(1).to_owned(), topics);
                 self.harness.set_topics(self.harness.topics.clone());
             }
+            "events" => {
+                self.out.extend(self.harness.events.drain(..).map(|event| format!("  {event}\n")))
+            }
             "wall" => self.harness.wall_ahead_ms = line.word(1).parse().unwrap(),
             "fail" => {
                 let named = |error: &&ErrorCode| error.name() == line.word(1);
@@ -282,7 +285,7 @@ impl Run {
                     line.text
                 );
                 let caller = Caller {
-                    connected_ms: Default::default(),
+                    connected_ms: kalda_model::MonotonicMs(line.number("connected", 0)),
                     user: "u".into(),
                     client_id: line.optional("client").unwrap_or_else(|| "c".to_owned()),
                     client_host: "/127.0.0.1".to_owned(),

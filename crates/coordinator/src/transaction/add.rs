@@ -5,6 +5,7 @@ use kalda_model::{ProducerEpoch, ProducerId};
 use kalda_protocol::ErrorCode;
 
 use super::TransactionShard;
+use super::producers::Sender;
 use super::request::TransactionRequest;
 use super::state::{State, Transaction, is_marker_epoch};
 use crate::decision::{Context, Decision, TopicPartitions};
@@ -40,6 +41,10 @@ impl TransactionRequest for AddPartitions {
 
     fn growth_in(&self, _shard: &TransactionShard) -> Growth {
         if self.verify_only { Growth::None } else { Growth::Change }
+    }
+
+    fn sender(&self) -> Sender {
+        Sender::ProducerOrLeader
     }
 
     fn attempt(

@@ -6,6 +6,7 @@ use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use super::TransactionShard;
+use super::producers::Sender;
 use super::request::{NeedsProducerId, TransactionRequest};
 use super::state::{State, Transaction, is_exhausted, is_marker_epoch};
 use crate::decision::{Context, Decision};
@@ -38,6 +39,10 @@ impl TransactionRequest for EndTransaction {
 
     fn transactional_id(&self) -> &str {
         &self.request.transactional_id
+    }
+
+    fn sender(&self) -> Sender {
+        Sender::Producer
     }
 
     fn attempt(

@@ -20,11 +20,31 @@ pub(super) struct Waiting<R: TransactionRequest> {
     pub(super) until_ms: MonotonicMs,
 }
 
+impl<R: TransactionRequest> Waiting<R> {
+    /// Responds with the outcome of an attempt, or lets the request wait.
+    pub(super) fn conclude(
+        self,
+        outcome: Result<R::Response, ErrorCode>,
+        shard: &mut TransactionShard,
+        cx: &Context<'_>,
+        out: &mut Decision,
+    ) {
+        match outcome {
+            Ok(response) => out.responses.push(self.to.with(response)),
+            // The markers will be written soon.
+            Err(ErrorCode::ConcurrentTransactions) if self.until_ms > cx.now_ms => {
+                shard.held.push(self.request.transactional_id().to_owned(), Box::new(self));
+            }
+            Err(error) => out.responses.push(self.refused(error)),
+        }
+    }
+}
+
 /// A [`Waiting`] request of any type.
 pub(super) trait Request: Debug + Send {
     fn until_ms(&self) -> MonotonicMs;
 
-    /// Decides a new request, or one that has waited.
+    /// Decides a request that has waited.
     fn decide(self: Box<Self>, shard: &mut TransactionShard, cx: &Context<'_>, out: &mut Decision);
 
     /// The response with an error.
@@ -37,14 +57,8 @@ impl<R: TransactionRequest> Request for Waiting<R> {
     }
 
     fn decide(self: Box<Self>, shard: &mut TransactionShard, cx: &Context<'_>, out: &mut Decision) {
-        match self.request.attempt(shard, cx, out) {
-            Ok(response) => out.responses.push(self.to.with(response)),
-            // The markers will be written soon.
-            Err(ErrorCode::ConcurrentTransactions) if self.until_ms > cx.now_ms => {
-                shard.held.push(self.request.transactional_id().to_owned(), self);
-            }
-            Err(error) => out.responses.push(self.refused(error)),
-        }
+        let outcome = self.request.attempt(shard, cx, out);
+        self.conclude(outcome, shard, cx, out);
     }
 
     fn refused(&self, error: ErrorCode) -> Reply {

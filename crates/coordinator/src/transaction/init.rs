@@ -5,6 +5,7 @@ use kalda_model::{ProducerEpoch, ProducerId};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
+use super::producers::Sender;
 use super::request::{NeedsProducerId, TransactionRequest};
 use super::state::{State, Transaction, is_exhausted};
 use super::{TransactionShard, server_version};
@@ -47,6 +48,10 @@ impl TransactionRequest for InitProducer {
 
     fn growth_in(&self, shard: &TransactionShard) -> Growth {
         if shard.ids.contains_key(self.transactional_id()) { Growth::None } else { Growth::New }
+    }
+
+    fn sender(&self) -> Sender {
+        if self.request.producer_id < 0 { Sender::NewProducer } else { Sender::Producer }
     }
 
     fn attempt(

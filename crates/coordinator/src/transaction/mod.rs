@@ -11,6 +11,7 @@ mod describe;
 mod end;
 mod held;
 mod init;
+mod producers;
 mod records;
 mod request;
 mod state;
@@ -18,6 +19,7 @@ mod state;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kalda_extensions::events::Event;
 use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::stored::transaction::TransactionKey;
@@ -29,6 +31,7 @@ use crate::request::Reply;
 use crate::size;
 use crate::timers::Timers;
 use held::Held;
+use producers::Producers;
 use records::Replayed;
 use state::{State, Transaction};
 
@@ -89,6 +92,7 @@ pub struct TransactionShard {
     next_last_epoch: Option<(String, ProducerEpoch)>,
     /// Requests that wait for the end of a transaction.
     held: Held,
+    producers: Producers,
     /// Monotonic and wall-clock time of the last event; `None` until the log is loaded.
     clocks: Option<(MonotonicMs, WallMs)>,
     /// The timers of transactional ids: a transaction's timeout or a retry. They use monotonic
@@ -111,6 +115,7 @@ impl TransactionShard {
             last_epochs: BTreeMap::new(),
             next_last_epoch: None,
             held: Held::default(),
+            producers: Producers::default(),
             clocks: None,
             timers: Timers::default(),
             next_sweep_ms: None,
@@ -175,11 +180,12 @@ impl TransactionShard {
 
     /// Handles the timer of an id: aborts a transaction after its timeout, or sends missing markers
     /// again.
-    fn on_id_due(&self, id: &str, cx: &Context<'_>, out: &mut Decision) {
+    fn on_id_due(&mut self, id: &str, cx: &Context<'_>, out: &mut Decision) {
         let Some(transaction) = self.ids.get(id) else { return };
         if transaction.state == State::Ongoing {
             let fenced = transaction.fence(server_version(cx), cx.wall_ms);
             self.log_end(id, &fenced, cx, out);
+            self.producers.on_timeout(id, fenced.timeout_ms);
         } else if transaction.state.is_ending() {
             out.endings.push(self.ending(id, transaction));
         }
@@ -249,7 +255,12 @@ impl Coordinator for TransactionShard {
 
     fn settle(&mut self) -> usize {
         self.bytes
+            + self.producers.size_bytes()
             + self.last_epochs.len() * (size::entry::<(String, ProducerEpoch)>() + size::block(1))
+    }
+
+    fn take_events(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.producers.events)
     }
 
     fn on_loaded(&mut self, cx: &Context<'_>) -> Decision {
@@ -296,6 +307,7 @@ impl Coordinator for TransactionShard {
     ) -> Decision {
         let error = coordinator_error(error);
         self.next_last_epoch = None;
+        self.producers.events.clear();
         let mut out = self.decision_at(cx);
         out.responses = failed.responses;
         out.responses.iter_mut().for_each(|(_, response)| response.refuse(error));
@@ -342,6 +354,7 @@ impl TransactionShard {
         self.bytes -= self.ids.get(&id).map_or(0, |known| size_bytes(&id, known));
         let Some(transaction) = transaction else {
             self.ids.remove(&id);
+            self.producers.forget(&id);
             self.timers.set(&id, None);
             return;
         };

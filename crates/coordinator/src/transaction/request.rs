@@ -4,8 +4,9 @@ use std::fmt::Debug;
 
 use kalda_protocol::ErrorCode;
 
+use super::TransactionShard;
 use super::held::Waiting;
-use super::{TransactionShard, held};
+use super::producers::Sender;
 use crate::decision::{Context, Decision};
 use crate::request::{Asked, Growth, ShardRequest, ShardResponse};
 
@@ -17,6 +18,9 @@ pub trait TransactionRequest: Debug + Send + 'static {
 
     /// The transactional id.
     fn transactional_id(&self) -> &str;
+
+    /// Who sends the request.
+    fn sender(&self) -> Sender;
 
     /// As [`ShardRequest::growth`].
     fn growth_in(&self, _shard: &TransactionShard) -> Growth {
@@ -45,8 +49,11 @@ impl<R: TransactionRequest> ShardRequest<TransactionShard> for R {
     fn decide(self, shard: &mut TransactionShard, asked: Asked<'_, R::Response>) -> Decision {
         let mut out = shard.decision_at(asked.cx);
         let until_ms = asked.cx.now_ms + shard.settings.held_ms_max;
-        let waiting = Box::new(Waiting { to: asked.to, request: self, until_ms });
-        held::Request::decide(waiting, shard, asked.cx, &mut out);
+        let outcome = self.attempt(shard, asked.cx, &mut out);
+        let error = outcome.as_ref().err().copied().unwrap_or(ErrorCode::None);
+        shard.producers.on_request(self.transactional_id(), self.sender(), asked.caller, error);
+        Waiting { to: asked.to, request: self, until_ms }
+            .conclude(outcome, shard, asked.cx, &mut out);
         out
     }
 }

@@ -22,9 +22,12 @@ macro_rules! json_query {
     };
 }
 
+pub(crate) use json_query;
+
 pub mod backup;
 pub mod copies;
 pub mod erase;
+pub mod forecast;
 pub mod groups;
 pub mod losses;
 pub mod node;
@@ -34,6 +37,8 @@ pub mod store;
 pub mod usage;
 
 use node::{CONTROLLERS_QUERY, NodeQuery};
+
+use crate::events::recent;
 
 /// A call has one name of Kafka's protocol at most, unless it is for the registry.
 const BYTES_MAX: usize = 64 * 1024;
@@ -83,6 +88,10 @@ pub enum Call<'a> {
     Life,
     /// Returns the size and the use of one topic, or of all.
     Usage(Option<&'a str>),
+    /// Returns recent events.
+    Events(recent::Query),
+    /// Returns when each log directory will be full.
+    Forecast,
     /// Returns alerts or history.
     Node(NodeQuery),
 }
@@ -94,6 +103,8 @@ pub enum Right<'a> {
     DescribeCluster,
     /// `Alter` on the cluster.
     AlterCluster,
+    /// `Alter` on the cluster, or `Describe` and `DescribeConfigs` on the cluster and on all topics and groups.
+    DescribeAll,
     /// `ClusterAction`, which brokers have.
     ClusterAction,
     /// `Describe` on a topic.
@@ -134,6 +145,10 @@ impl<'a> Call<'a> {
             losses::Query::parse(rest).map(Self::Losses)
         } else if let Some(rest) = text.strip_prefix(queue::PREFIX) {
             queue::Query::parse(rest).map(Self::Queue)
+        } else if let Some(rest) = text.strip_prefix(recent::PREFIX) {
+            recent::Query::parse(rest).map(Self::Events)
+        } else if text == forecast::QUERY {
+            Some(Self::Forecast)
         } else if let Some(group) = text.strip_prefix(groups::SEEK_PREFIX) {
             Some(Self::Seek(group))
         } else if let Some(group) = text.strip_prefix(groups::HIDDEN_PREFIX) {
@@ -185,6 +200,8 @@ impl<'a> Call<'a> {
             Self::Table(_) => "DescribeTable",
             Self::Usage(_) => "DescribeUsage",
 
+            Self::Events(_) => "ListEvents",
+            Self::Forecast => "ForecastDisks",
             Self::Node(_) => "DescribeNode",
         }
     }
@@ -204,7 +221,7 @@ impl<'a> Call<'a> {
             ) => Right::AlterCluster,
             Self::Backup(Backup::RetryBackup | Backup::RetryMirror) => Right::AlterCluster,
             // It names all topics, groups and users, with their settings and rights.
-            Self::Changes => Right::AlterCluster,
+            Self::Changes => Right::DescribeAll,
             // The findings name all topics, and the work loads the store.
             Self::Store(Store::Claim | Store::Begin(_) | Store::Progress { .. }) => {
                 Right::AlterCluster
@@ -227,6 +244,9 @@ impl<'a> Call<'a> {
             Self::Table(topic) => Right::DescribeTopic(topic),
             Self::Usage(Some(topic)) => Right::DescribeTopic(topic),
             Self::Usage(None) | Self::Deleted => Right::OfEachItem,
+            Self::Events(recent::Query::Group(group)) => Right::DescribeGroup(group),
+            Self::Events(recent::Query::Topic(topic)) => Right::DescribeTopic(topic),
+            Self::Events(recent::Query::Since(_) | recent::Query::Trouble) => Right::OfEachItem,
             Self::Queue(queue::Query { step: queue::Step::Reload, .. }) => Right::ClusterAction,
             // The handler also checks the topic, and `Read` on both for a change.
             Self::Queue(query) => Right::DescribeGroup(&query.group),
@@ -244,6 +264,7 @@ impl<'a> Call<'a> {
             | Self::Builds
             | Self::Jobs
             | Self::Life
+            | Self::Forecast
             | Self::Node(
                 NodeQuery::Alerts
                 | NodeQuery::ShortDisks

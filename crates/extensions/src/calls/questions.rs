@@ -10,6 +10,7 @@ use super::node::{CONTROLLERS_QUERY, CoordinatorMemory, FewInodes, NodeQuery};
 use super::node::{RefusedConnection, Series, SlowDisk};
 use super::{FIND_PREFIX, MARK_PREFIX, backup, copies, erase, groups, losses, queue, store, usage};
 use crate::builds::{self, Builds};
+use crate::events::recent;
 use crate::jobs::{self, JobStatus};
 use crate::state::hold::Hold;
 use crate::state::ledger::{Follower, Ledger};
@@ -51,6 +52,8 @@ questions! {
     builds() -> Builds = builds::QUERY;
     changes() -> change::History = change::QUERY;
     controllers() -> Vec<i32> = CONTROLLERS_QUERY;
+    events(query: &recent::Query) -> recent::Report = query.text();
+    forecast() -> Vec<super::forecast::Forecast> = super::forecast::QUERY;
     life() -> Option<life::Life> = life::QUERY;
     jobs() -> Vec<JobStatus> = jobs::QUERY;
     table(topic: &str) -> Vec<JobStatus> = format!("{}{topic}", jobs::TABLE_QUERY);

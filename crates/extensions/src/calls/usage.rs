@@ -35,6 +35,9 @@ pub struct TopicReport {
     pub last_read_ms: Option<i64>,
     /// When it opened the newest of its replicas. It knows no earlier reader or writer.
     pub since_ms: Option<i64>,
+    /// The bytes per second of its writers and of its readers in the last minute, without those of its views. `None`
+    /// from an earlier release.
+    pub rates: Option<[f64; 2]>,
     /// A client can appear several times.
     pub clients: Vec<ClientUse>,
 }

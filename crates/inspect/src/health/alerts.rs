@@ -93,7 +93,7 @@ async fn closed_topics(admin: &Admin, brokers: &[BrokerEndpoint]) -> Option<Stri
     (!closed.is_empty()).then(|| {
         format!(
             "the producers of {} wait for a restore; if its command has ended, run it again",
-            super::some_of(&Vec::from_iter(closed))
+            super::some_of(closed)
         )
     })
 }

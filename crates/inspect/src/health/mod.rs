@@ -8,7 +8,6 @@ mod report;
 mod voters;
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 
 use kalda_client::Admin;
 use kalda_client::admin::{BrokerEndpoint, QuorumDescription, TopicDescription};
@@ -19,10 +18,8 @@ use serde_json::Value;
 
 use crate::partitions::{self, Moves};
 pub use brokers::BrokerState;
+pub use kalda_extensions::events::some_of;
 pub use report::{Health, HealthReport, lag_reason, voter_trouble};
-
-/// The largest number of partitions in each reason.
-const NAMED_MAX: usize = 5;
 
 /// The state of the cluster, from its brokers.
 #[derive(Debug)]
@@ -170,16 +167,6 @@ async fn fetch(admin: &Admin, of_quorum: &Admin) -> kalda_client::Result<Cluster
         disagreements: Vec::new(),
         blocked: Vec::new(),
     })
-}
-
-/// The first few of these names.
-#[must_use]
-pub fn some_of(names: &[impl Display]) -> String {
-    let shown = Vec::from_iter(names.iter().take(NAMED_MAX).map(ToString::to_string)).join(", ");
-    match names.len().saturating_sub(NAMED_MAX) {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
-    }
 }
 
 /// The last part of a client's error, without the address.

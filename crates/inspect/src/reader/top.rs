@@ -24,8 +24,8 @@ pub enum Order {
     Oldest,
 }
 
-/// The timestamp, the offset and the partition of a record, with such signs that the best record is the least.
-type Rank = [i64; 3];
+/// The timestamp, the offset, the partition and the topic's number of a record, with such signs that the best record is the least.
+type Rank = [i64; 4];
 
 /// A search for the first records in an [`Order`]. It keeps each as a `T`.
 #[derive(Debug)]
@@ -41,6 +41,8 @@ pub struct Top<T> {
     is_cut: bool,
     /// The timestamp for which the windows were last narrowed.
     narrowed_ms: Option<i64>,
+    /// The number of topics before the current one.
+    topics: i64,
 }
 
 /// The result of a [`Top`].
@@ -107,6 +109,14 @@ impl Windows {
         Ok(Some(Vec::new()))
     }
 
+    fn into_gaps(mut self) -> Vec<Gap> {
+        let offsets = count(&self.rest) + self.reader.offsets_left();
+        self.gaps.extend(
+            self.reader.gaps.into_iter().chain((offsets > 0).then_some(Gap::Stopped { offsets })),
+        );
+        self.gaps
+    }
+
     /// Begins the next window. Returns whether there is one.
     fn begin(&mut self) -> Result<bool, Error> {
         self.rest.retain(|_, rest| !rest.is_empty());
@@ -143,7 +153,15 @@ impl<T> Top<T> {
             left_out: None,
             is_cut: false,
             narrowed_ms: None,
+            topics: 0,
         }
+    }
+
+    /// Goes on in another topic, whose records compete with those found so far. Returns the gaps of the last one.
+    pub fn continue_with(&mut self, reader: Reader) -> Vec<Gap> {
+        let next = Windows::new(reader, self.windows.is_backward, self.count);
+        (self.narrowed_ms, self.topics) = (None, self.topics + 1);
+        std::mem::replace(&mut self.windows, next).into_gaps()
     }
 
     /// See [`Reader::progress`].
@@ -167,7 +185,8 @@ impl<T> Top<T> {
             return self.windows.begin();
         };
         for record in records {
-            let place = [record.timestamp, record.offset.0, record.partition.partition.into()];
+            let place =
+                [record.timestamp, record.offset.0, record.partition.partition.into(), self.topics];
             let rank = place.map(|part| part.saturating_mul(self.sign()));
             if self.left_out.is_some_and(|edge| rank > edge) {
                 continue;
@@ -218,11 +237,7 @@ impl<T> Top<T> {
 
     /// The result. If [`Top::step`] had more to do, a gap says so.
     pub fn finish(self) -> Found<T> {
-        let Windows { reader, rest, mut gaps, .. } = self.windows;
-        let offsets = count(&rest) + reader.offsets_left();
-        gaps.extend(
-            reader.gaps.into_iter().chain((offsets > 0).then_some(Gap::Stopped { offsets })),
-        );
+        let gaps = self.windows.into_gaps();
         let is_cut = self.is_cut && self.kept.len() < self.count;
         Found { records: self.kept.into_values().map(|(kept, _)| kept).collect(), gaps, is_cut }
     }

@@ -266,7 +266,7 @@ impl HostedPartition {
                 let before = state.log.log_end_offset();
                 let end = state.log.truncate_to(to, now_ms);
                 let end = end.map_err(|error| self.not_written(state, &error))?;
-                tracing::info!(
+                tracing::debug!(
                     "{name}: truncated from offset {before} to {end}, like its leader's log"
                 );
                 state.partition.on_truncated(end, state.log.flushed_offset().min(end));
@@ -274,7 +274,7 @@ impl HostedPartition {
             NextStep::StartOver(start) => {
                 let emptied = state.log.truncate_fully_and_start_at(start, now_ms);
                 emptied.map_err(|error| self.not_written(state, &error))?;
-                tracing::warn!(
+                tracing::debug!(
                     "{name}: deleted the log and continues at offset {start}, where the leader's log starts"
                 );
                 state.partition.on_started_over(start);

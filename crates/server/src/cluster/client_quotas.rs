@@ -89,11 +89,14 @@ impl ClientQuotas {
         rate.record(amount, value, now_ms.0).min(kind.delay_max_ms())
     }
 
+    /// The quota of a client.
+    pub(crate) fn limit(&self, kind: QuotaKind, caller: &Caller) -> Option<f64> {
+        self.has(kind).then(|| self.state.lock().limit(kind, caller))?.map(|limit| limit.value)
+    }
+
     /// The most bytes that one Fetch should return to a client; `None` without a limit.
     pub(crate) fn fetch_bytes_max(&self, caller: &Caller) -> Option<usize> {
-        const KIND: QuotaKind = QuotaKind::ConsumerByteRate;
-        let limit = self.has(KIND).then(|| self.state.lock().limit(KIND, caller))??;
-        Some(self.window.amount_max(limit.value) as usize)
+        Some(self.window.amount_max(self.limit(QuotaKind::ConsumerByteRate, caller)?) as usize)
     }
 
     /// Counts a new connection from an address. Returns for how many milliseconds the address must

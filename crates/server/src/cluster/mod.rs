@@ -95,7 +95,7 @@ impl Cluster {
         let config = &parts.node.config;
         Arc::new(Self {
             listeners: Listeners::new(parts.listeners),
-            access_control: Arc::new(parts.access_control),
+            access_control: Arc::new(parts.access_control.reporting_to(&parts.node)),
             tokens: Arc::new(Tokens::new(config)),
             quotas: ClientQuotas::new(&config.settings.quotas),
             quorum: parts.quorum,

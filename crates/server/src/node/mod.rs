@@ -11,6 +11,7 @@ pub(crate) mod locations;
 pub(crate) mod log_levels;
 pub(crate) mod opened;
 pub(crate) mod pauses;
+pub(crate) mod recent;
 pub(crate) mod start_error;
 mod stop;
 pub(crate) mod uncached;
@@ -58,6 +59,7 @@ pub(crate) struct Node {
     /// The directories in `log.dirs`. Some may be offline.
     pub(crate) directories: Vec<Arc<DataDirectory>>,
     pub(crate) stop: Stop,
+    recent: recent::Events,
     /// Read-locked by work that changes a log directory.
     are_logs_closed: Arc<RwLock<bool>>,
     /// A permit for each thread of [`Node::load_pages`].
@@ -88,6 +90,7 @@ impl Node {
         let Environment { clock, rng, disk, net, threads, loops, buckets } = environment;
         Arc::new(Self {
             id: config.node_id,
+            recent: recent::Events::new(config.settings.memory.for_events(), clock.wall_ms()),
             dynamic: RwLock::new(
                 DynamicSettings::read(&config.values).expect("the start has checked them"),
             ),

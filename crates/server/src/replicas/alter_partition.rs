@@ -117,63 +117,23 @@ async fn propose(replicas: &Arc<Replicas>, failed: &LogLimit) -> Outcome {
         }
     };
     let mut outcome = Outcome::Responded;
-    let mut altered = Altered::default();
     for (id, (partition, proposal, before)) in proposed {
         let response = match responses.get(&id) {
             Some(response) => read(response),
             None => AlterResponse::Refused(AlterRefused::Unknown),
         };
         match &response {
-            AlterResponse::Altered { isr, .. } => {
-                altered.add(&partition, isr);
-                match isr.len().cmp(&before) {
-                    Ordering::Less => replicas.isr_changes.shrinks.add(1),
-                    Ordering::Greater => replicas.isr_changes.expands.add(1),
-                    Ordering::Equal => {}
-                }
-            }
+            AlterResponse::Altered { isr, .. } => match isr.len().cmp(&before) {
+                Ordering::Less => replicas.isr_changes.shrinks.add(1),
+                Ordering::Greater => replicas.isr_changes.expands.add(1),
+                Ordering::Equal => {}
+            },
             AlterResponse::Refused(AlterRefused::Unknown) => outcome = Outcome::Unknown,
             AlterResponse::Refused(AlterRefused::NotDone | AlterRefused::Superseded) => {}
         }
         partition.on_alter_response(proposal.number, response);
     }
-    altered.log();
     outcome
-}
-
-/// The maximum number of partitions in a log line.
-const NAMED_MAX: usize = 3;
-
-/// Changed ISRs, grouped for the log. When a broker starts or stops, most partitions get the same
-/// ISR.
-#[derive(Default)]
-struct Altered {
-    /// For each ISR, the names of the first few partitions, and the number of all.
-    by_isr: BTreeMap<Vec<i32>, (Vec<String>, usize)>,
-}
-
-impl Altered {
-    fn add(&mut self, partition: &HostedPartition, isr: &[BrokerId]) {
-        let mut members: Vec<i32> = isr.iter().map(|id| id.0).collect();
-        members.sort_unstable();
-        let (names, count) = self.by_isr.entry(members).or_default();
-        if names.len() < NAMED_MAX {
-            names.push(format!("{}-{}", partition.topic, partition.index));
-        }
-        *count += 1;
-    }
-
-    fn log(&self) {
-        for (isr, (names, count)) in &self.by_isr {
-            let (names, more) = (names.join(", "), count - names.len());
-            match more {
-                0 => tracing::info!("the ISR is now {isr:?}: {names}"),
-                more => {
-                    tracing::info!("the ISR is now {isr:?}: {names} and {more} more partitions")
-                }
-            }
-        }
-    }
 }
 
 fn request(node: &Node, proposed: &BTreeMap<(TopicId, i32), Proposed>) -> AlterPartitionRequest {

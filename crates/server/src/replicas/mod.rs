@@ -6,6 +6,7 @@ pub(crate) mod cleaner;
 pub(crate) mod damage;
 pub(crate) mod directory_move;
 pub(crate) mod handovers;
+pub(crate) mod hanging;
 mod holds;
 pub(crate) mod housekeeping;
 pub(crate) mod kept;

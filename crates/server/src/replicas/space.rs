@@ -1,11 +1,15 @@
 //! Measures the free space of the log directories, and applies the plan of [`DiskPlan`] to their writers.
 
+mod forecast;
+mod growth;
 mod trim;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use kalda_metadata::config::Capacity;
+use kalda_model::DirectoryId;
 use kalda_model::Offset;
 use kalda_partitions::hosted::HostedPartition;
 use kalda_partitions::{Claim, DataDirectory, DiskPlan, Room};
@@ -32,6 +36,7 @@ pub(crate) struct Space {
     until_look: AtomicI64,
     /// Held during a look, so that an older result does not replace a newer one.
     looking: Mutex<()>,
+    growth: Mutex<BTreeMap<DirectoryId, growth::Growth>>,
 }
 
 impl Space {

@@ -26,7 +26,6 @@ use crate::requests::handlers::fetch::FetchSessions;
 use crate::requests::inner::InnerPort;
 use crate::requests::metrics::{ConnectionMetrics, RequestMetrics, Traces};
 use crate::requests::registry::SchemaRegistry;
-use crate::requests::reported::Reported;
 use crate::requests::schema_checks::SchemaChecks;
 use crate::requests::usage::TopicUsage;
 use crate::requests::views::Views;
@@ -72,8 +71,6 @@ pub(crate) struct Clients {
     /// See [`known_hosts`].
     pub(crate) known_hosts: HashMap<String, Vec<IpAddr>>,
     pub(crate) memory: Budgets,
-    /// The clients whose refused connections are in the log.
-    pub(crate) reported: Reported,
     /// Changes when the metadata loses a SCRAM password.
     pub(crate) removed_passwords: Watched<()>,
     /// Counts the changes of the metadata in which a SCRAM password stops being valid.
@@ -131,7 +128,6 @@ impl Broker {
                 responses: Budget::new(memory.for_responses()),
                 readers: Budget::new(memory.for_readers()),
             },
-            reported: Reported::default(),
             removed_passwords: Watched::default(),
             password_changes: Arc::default(),
             fetch_sessions: sessions,

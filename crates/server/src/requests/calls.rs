@@ -14,7 +14,7 @@ use super::dispatch::RequestContext;
 use super::handlers::group_caller::caller;
 use super::handlers::share_group_offsets::hidden_topics;
 use super::metrics::{clients, topic_bytes};
-use super::{backup, changes, copies, deleted, jobs, keys, queues, registry, usage};
+use super::{backup, changes, copies, deleted, events, jobs, keys, queues, registry, usage};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::replicas::{losses, space, tier};
@@ -38,6 +38,8 @@ pub(crate) async fn serve(
         Call::Jobs => Ok(serde_json::json!(jobs::shown(cx)).to_string()),
         Call::Table(topic) => Ok(serde_json::json!(jobs::of_table(cx, topic)).to_string()),
         Call::Usage(topic) => Box::pin(usage::serve(cx, topic)).await,
+        Call::Events(query) => Box::pin(events::serve(cx, query)).await,
+        Call::Forecast => Box::pin(events::forecast(cx)).await,
         Call::Queue(query) => Box::pin(queues::serve(cx, query)).await,
 
         Call::Seek(group) => Box::pin(seek(cx, group)).await,

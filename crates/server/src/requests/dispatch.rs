@@ -12,12 +12,14 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::{Bytes, BytesMut};
+use kalda_extensions::events::{Event, Kind, Subject};
 use kalda_metadata::Image;
 use kalda_protocol::messages as api;
 use kalda_protocol::messages::streams_group_topology_description_update as topology_description;
 use kalda_protocol::{
     ApiKey, DecodeError, EncodeError, ErrorCode, Message, Request, RequestPrefix,
 };
+use kalda_security::quota::QuotaKind;
 
 use kalda_security::SecurityProtocol;
 
@@ -426,7 +428,7 @@ async fn serve_admitted(
     frame: &Frame,
 ) -> Result<EncodedResponse, Refusal> {
     let (out, body) = (begin_response(request), frame.body.slice(request.body_at..));
-    let remote = cx.peer.remote;
+    let broker = Arc::clone(&cx.broker);
     let response = match &request.api.handler {
         Handler::Produce => unreachable!("a Produce request keeps its frame"),
         Handler::Fetch => handlers::fetch::serve(request, cx, body, out).await,
@@ -436,7 +438,13 @@ async fn serve_admitted(
     if let Err(Refusal::Undecodable(why @ DecodeError::TooManyEntries { .. })) = &response
         && let Some(refused) = (request.api.refuse)(request.version, why, begin_response(request))
     {
-        tracing::warn!("A request from {remote} is refused: {why}");
+        let event = Event::new(
+            Kind::ConnectionRefused,
+            Subject::Cluster,
+            "entries",
+            &format!("has sent a request that is refused: {why}"),
+        );
+        broker.node.note(event.by(request.caller.actor()));
         request.on_error(ErrorCode::PolicyViolation.code());
         return Ok(EncodedResponse::from_encoded(refused));
     }
@@ -468,7 +476,7 @@ async fn serve_raw(
     peer: &Peer,
     cluster: &Cluster,
 ) -> Result<Served, Refusal> {
-    let reply = login.step(message, peer.remote, cluster).await;
+    let reply = login.step(message, &peer.last_caller(), cluster).await;
     peer.on_login(&reply);
     if reply.error != ErrorCode::None {
         return Ok(Served::Silent);
@@ -526,7 +534,9 @@ fn throttle(response: &mut impl Message, cx: &RequestContext, thread_us: i64) ->
     let delay_ms = gate::charge(&cx.broker, &cx.peer, &cx.caller, usage);
     if let Some(throttle_time_ms) = response.throttle_time_ms() {
         if *throttle_time_ms > 0 {
-            cx.peer.mute(i64::from(*throttle_time_ms), cx.broker.node.clock.monotonic_ms());
+            let delay_ms = i64::from(*throttle_time_ms);
+            cx.peer.mute(delay_ms, cx.broker.node.clock.monotonic_ms());
+            gate::on_throttled(&cx.broker, &cx.caller, QuotaKind::ControllerMutationRate, delay_ms);
         }
         *throttle_time_ms = delay_ms.max(*throttle_time_ms);
         return *throttle_time_ms;

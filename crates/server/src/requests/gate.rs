@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use kalda_env::Clock;
+use kalda_extensions::events::{Event, Kind, Subject, span};
 use kalda_metrics::TraceParent;
 use kalda_protocol::{ApiKey, ErrorCode, RequestHeader, RequestPrefix, ResponseHeader};
 use kalda_security::quota::QuotaKind;
@@ -169,8 +170,28 @@ pub(crate) fn charge(broker: &Broker, peer: &Peer, caller: &Caller, usage: Usage
     let for_bytes =
         by_bytes.map_or(0, |(kind, bytes)| quotas.record(kind, caller, bytes as f64, now_ms));
     let delay_ms = for_time.max(for_bytes);
+    if delay_ms > 0 {
+        let kind = by_bytes
+            .filter(|_| for_bytes >= for_time)
+            .map_or(QuotaKind::RequestPercentage, |(kind, _)| kind);
+        on_throttled(broker, caller, kind, delay_ms);
+    }
     peer.mute(delay_ms, now_ms);
     i32::try_from(delay_ms).unwrap_or(i32::MAX)
+}
+
+/// Notes that a quota delays a client.
+#[cold]
+pub(crate) fn on_throttled(broker: &Broker, caller: &Caller, kind: QuotaKind, delay_ms: i64) {
+    let Some(limit) = broker.cluster.quotas.limit(kind, caller) else { return };
+    let text = format!(
+        "must wait {}, because it is above its quota {}={limit}",
+        span(delay_ms),
+        kind.name()
+    );
+    let event =
+        Event::new(Kind::Throttled, Subject::Cluster, kind.name(), &text).by(caller.actor());
+    broker.node.note(event.advising("If it needs more, raise the quota with `kalda configs`."));
 }
 
 /// Runs a future, and measures for how many microseconds it occupied its thread.

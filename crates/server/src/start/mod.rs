@@ -499,6 +499,7 @@ fn serve_clients(
         Cleaner::start(&broker.replicas);
         crate::replicas::keys::Keys::start(&broker.replicas);
     }
+    spawn_essential(broker, "the events", crate::node::recent::sum_up(Arc::clone(&broker.node)));
     spawn_essential(broker, "the traces", metrics::send_traces(Arc::clone(broker)));
     spawn_essential(broker, "the housekeeping", housekeeping::run(Arc::clone(&broker.replicas)));
     if begun == Begun::Broker {

@@ -223,8 +223,7 @@ impl Shard {
     }
 }
 
-/// Logs why a connection ended. A client that disconnects is normal, a rejected request is a
-/// warning, but not each time that the client tries again.
+/// Logs why a connection ended. A client that disconnects is normal, and a rejected request is an event.
 fn report(connection: &Connection, ended: &Result<(), Ended>) {
     let remote = connection.peer().remote;
     match ended {
@@ -234,10 +233,7 @@ fn report(connection: &Connection, ended: &Result<(), Ended>) {
         Err(Ended::Frame(FrameError::Io(error))) if error.kind() == ErrorKind::ConnectionReset => {
             tracing::debug!(%remote, %error, "connection lost");
         }
-        Err(error) if connection.is_newly_refused() => {
-            tracing::warn!("closed the connection of {remote}: {error}");
-        }
-        Err(error) => tracing::debug!(%remote, %error, "closed the connection"),
+        Err(error) => connection.on_refused(error),
     }
 }
 

@@ -20,7 +20,7 @@ pub(super) fn command() -> Command {
         "Lists who changed topics, settings, rights, users, schemas and offsets, and how to undo it.",
         run,
     )
-    .needs("Alter on the cluster")
+    .needs("the role viewer, or Alter on the cluster")
     .notes("The exit code is 4 if a node does not record changes.")
     .example("changes --since 1d-ago --match orders")
     .args([

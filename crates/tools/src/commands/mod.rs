@@ -11,6 +11,7 @@ mod cluster_file;
 mod consume;
 mod diskless;
 mod doctor;
+mod events;
 mod feature;
 mod getopt;
 mod group;
@@ -68,6 +69,7 @@ static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(|| {
         consume::command(),
         diskless::command(),
         doctor::command(),
+        events::command(),
         feature::command(),
         group::command(),
         jobs::command(),

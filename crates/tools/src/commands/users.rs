@@ -59,7 +59,11 @@ pub(super) fn account() -> [Arg; 3] {
 
 pub(super) fn role() -> [Arg; 2] {
     [
-        option("role", "ROLE", "reader, writer or admin of --prefix, or cluster-admin."),
+        option(
+            "role",
+            "ROLE",
+            "reader, writer or admin of --prefix; cluster-admin; or viewer, who sees all but records.",
+        ),
         option("prefix", "PREFIX", "The beginning of the names that the role is for."),
     ]
 }

@@ -13,6 +13,7 @@ export type Acl = Record<"principal" | "permission" | "operation" | "resource" |
 export type Done = () => void;
 
 const ROLES = Object.entries({
+  viewer: "viewer: sees all but records",
   reader: "reader: consumes",
   writer: "writer: produces, and creates topics",
   admin: "admin: everything on these names",
@@ -26,7 +27,7 @@ export function words(constant: string): string {
 }
 
 const choices = (constants: string) => constants.split(" ").map((it) => [it, words(it)]);
-const hasNames = (value: Values) => !["", "cluster-admin"].includes(value("role"));
+const hasNames = (value: Values) => !["", "viewer", "cluster-admin"].includes(value("role"));
 const names = (value: Values) => (hasNames(value) ? value("names") : "");
 /** As in an ACL, only a name with a star is a prefix. */
 const prefix = (value: Values) => (names(value).endsWith("*") ? names(value).slice(0, -1) || "*" : "");

@@ -28,6 +28,9 @@ const RULES: Record<string, [string, (subject: string) => string]> = {
   GrowingLag: ["groups fall further behind", (group) => to("groups", group)],
   LagAboveThreshold: ["groups are above their thresholds", (group) => to("groups", group)],
   FailedRecords: ["share groups have failed records", (group) => to("groups", group)],
+  UnstableGroup: ["groups keep rebalancing or refusing members", (group) => to("groups", group)],
+  FailingProducer: ["producers keep failing", () => "/clients"],
+  HangingTransaction: ["topics have a hanging transaction", () => "/transactions"],
   DiskFull: ["disks run out of space", () => LARGEST],
   EarlyDeletion: ["disks lose records before their retention", () => LARGEST],
   TierFailing: ["brokers cannot use their object store", () => LARGEST],
@@ -42,7 +45,7 @@ const RULES: Record<string, [string, (subject: string) => string]> = {
 };
 
 /** The rules whose subject is not on the broker that reports it. */
-const OF_CLUSTER = ["BrokerDown", "LeaderlessPartitions", "UnderMinIsr", "StalledGroup", "GrowingLag", "LagAboveThreshold", "FailedRecords", "JobFailed"];
+const OF_CLUSTER = ["BrokerDown", "LeaderlessPartitions", "UnderMinIsr", "StalledGroup", "GrowingLag", "LagAboveThreshold", "FailedRecords", "JobFailed", "UnstableGroup"];
 
 export function Alerts() {
   const { data } = useData<{ alerts: Alert[]; silent?: number[] }>("/api/alerts");

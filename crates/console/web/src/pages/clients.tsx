@@ -4,6 +4,7 @@ import { brief, count } from "../format";
 import { parameter } from "../router";
 import { Card, Command, Empty, Header, Search, Table, Waiting, useCommand } from "../ui";
 import { Activity } from "./activity";
+import { Events } from "./events";
 
 interface Node {
   node: number;
@@ -48,6 +49,7 @@ export function Clients() {
       ) : (
         <>
           <Activity />
+          <Events />
           <Card title="Software" extra={<small class="dim">with the connections between brokers</small>}>
             <Table
               rows={[...software].filter(([, open]) => open > 0)}

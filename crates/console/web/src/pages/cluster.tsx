@@ -3,6 +3,7 @@ import { History } from "../chart";
 import { brief, bytes, count, duration } from "../format";
 import { Badge, Card, Command, Header, Meter, Table, type Tone, Waiting, useCommand } from "../ui";
 import { Alerts } from "./alerts";
+import { Forecast } from "./forecast";
 import { HangingNotice } from "./transactions";
 
 interface Directory {
@@ -73,6 +74,7 @@ export function Cluster() {
           <div id="brokers">
             <Brokers data={data} />
           </div>
+          <Forecast />
           <Quorum data={data} />
           <Command of={command("cluster health")} />
         </>

@@ -6,6 +6,7 @@ import { brief, count, duration, many } from "../format";
 import { go, to } from "../router";
 import { Badge, Card, Command, Empty, Header, Meter, Problem, Table, Waiting, quoted, useCommand, useSession } from "../ui";
 import { type GroupType, type Lagging, State, recordAt } from "./groups";
+import { Events } from "./events";
 import { Failed } from "./failed";
 import { Reset } from "./reset";
 
@@ -56,7 +57,10 @@ export function Group({ name }: { name: string }) {
         {data && mayDelete && <DeleteGroup group={data} />}
       </Header>
       {!data ? (
-        <Waiting error={error} />
+        <>
+          <Waiting error={error} />
+          {error && <Events of={`group=${encodeURIComponent(name)}`} />}
+        </>
       ) : (
         <>
           <p class="facts">
@@ -74,6 +78,7 @@ export function Group({ name }: { name: string }) {
           {isShared && <Failed group={name} mayChange={data.allowed.includes("READ")} />}
           <Positions group={data} />
           <Members group={data} />
+          <Events of={`group=${encodeURIComponent(name)}`} />
           <Command of={command(`group describe ${quoted(name)}`)} />
         </>
       )}

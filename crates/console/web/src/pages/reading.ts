@@ -1,6 +1,6 @@
 // Reads the records of a search or a live view while its page is open.
 import { useEffect, useRef, useState } from "preact/hooks";
-import { type Failure, lines, path } from "../api";
+import { type Failure, lines } from "../api";
 import { type Record, whyUndecoded } from "./record";
 
 export type Search = { q: string; key: string; from: string; at: string; partition: string; limit: string; live: string };
@@ -92,10 +92,9 @@ async function follow(url: string, signal: AbortSignal, show: (found: Found) => 
 }
 
 /** Each new `turn` starts again. The records are drawn once in each frame. */
-export function useRecords(topic: string, wanted: Search, turn: number): Found & { stop: () => void } {
+export function useRecords(url: string, isLive: boolean, turn: number): Found & { stop: () => void } {
   const [found, setFound] = useState(NOTHING);
   const abort = useRef<AbortController>(undefined);
-  const url = `${path("topics", topic, "records")}?${new URLSearchParams(wanted)}`;
   useEffect(() => {
     const own = (abort.current = new AbortController());
     let [latest, frame] = [NOTHING, 0];
@@ -107,7 +106,7 @@ export function useRecords(topic: string, wanted: Search, turn: number): Found &
       });
     };
     setFound(NOTHING);
-    void (wanted.live ? follow : search)(url, own.signal, show);
+    void (isLive ? follow : search)(url, own.signal, show);
     return () => own.abort();
   }, [url, turn]);
   const stop = () => {

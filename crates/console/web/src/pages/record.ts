@@ -4,6 +4,7 @@ import type { Row } from "../download";
 import type { Data } from "./data";
 
 export interface Record {
+  topic: string;
   partition: number;
   offset: number;
   timestamp: number;

@@ -1,5 +1,6 @@
 // Search and live view of the records of a topic. The address contains the whole search.
 import { useEffect, useState } from "preact/hooks";
+import { path } from "../api";
 import { Download } from "../download";
 import { count, many, time } from "../format";
 import { parameter, setQuery } from "../router";
@@ -11,8 +12,8 @@ import { type Record, allOf, isCut, loadWhole, rowsOf, whyUndecoded } from "./re
 import { Resend, type Source } from "./resend";
 import type { Described } from "./topic";
 
-const MISSING_MAX = 5;
-const HELP = "paid key:customer-17 header:trace~abc $.total>100";
+export const MISSING_MAX = 5;
+export const HELP = "paid key:customer-17 header:trace~abc $.total>100";
 
 /** `changes` counts what the user has written or deleted on this page. */
 export function Records({ of, changes, query }: { of: Described; changes: number; query: URLSearchParams }) {
@@ -34,7 +35,7 @@ export function Records({ of, changes, query }: { of: Described; changes: number
   const [turn, setTurn] = useState(0);
   /** Every control starts a search, so none may forget the typed text. */
   const change: typeof setQuery = (changes, how) => setQuery({ q: text, key, open: "", ...changes }, how);
-  const progress = useRecords(topic, search, turn + (search.live ? 0 : changes));
+  const progress = useRecords(`${path("topics", topic, "records")}?${new URLSearchParams(search)}`, !!search.live, turn + (search.live ? 0 : changes));
   const { records, error, isBusy, stop } = progress;
   const undecoded = records.map(whyUndecoded).find(Boolean);
   const submit = (event: Event) => {
@@ -140,7 +141,7 @@ function Since({ at, onChange }: { at: number; onChange: (at: number) => void })
   );
 }
 
-function Status({ search, progress, shown, isBusy, onStop }: { search: Search; progress: Found; shown: number; isBusy: boolean; onStop: () => void }) {
+export function Status({ search, progress, shown, isBusy, onStop }: { search: Search; progress: Found; shown: number; isBusy: boolean; onStop: () => void }) {
   const read = `${many(progress.searched, "record")} searched`;
   return (
     <div class="status" role="status">

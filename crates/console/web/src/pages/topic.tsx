@@ -11,6 +11,7 @@ import { Produce } from "./produce";
 import { Records } from "./records";
 import { type Setting, SettingsTable } from "./settings";
 import { AddPartitions, ChangeSetting, DeleteTopic, EmptyTopic } from "./topic_changes";
+import { Events } from "./events";
 import { Usage } from "./usage";
 
 export interface Partition {
@@ -102,6 +103,7 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
               ["records", "Records"],
               ["groups", "Groups"],
               ["usage", "Usage"],
+              ["events", "Events"],
               ["partitions", "Partitions"],
               ["settings", "Settings"],
             ]}
@@ -120,6 +122,7 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
               {obstacle("grow", "add partitions")}
             </>
           )}
+          {tab === "events" && <Events key={data.id} of={`topic=${encodeURIComponent(name)}`} />}
           {tab === "groups" && <GroupList topic={name} />}
           {tab === "settings" && [<TopicSettings topic={data} />, obstacle("empty", "empty this topic"), obstacle("delete", "delete this topic")]}
         </>

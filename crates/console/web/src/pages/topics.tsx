@@ -61,6 +61,9 @@ export function Topics() {
         </label>
         <Filter name="state" label="Filter by state" all={STATES.map(([id, name]) => [id, name])} />
         <Search value={search} placeholder="Search topics" onInput={setSearch} />
+        <a class="link" href="/search">
+          Search records
+        </a>
         {session.allowsChanges && <CreateTopic />}
       </Header>
       {!data ? (

@@ -91,6 +91,7 @@ impl ShareGroup {
     pub(crate) fn on_timer(&mut self, id: &str, turn: &mut Turn<'_>) {
         let members = &self.state.members;
         let ended = self.sessions.take_expired(|id| members.get(id).map(|_| None), turn.now_ms());
+        let ended = Vec::from_iter(ended.into_iter().map(|expired| expired.member_id));
         if !ended.is_empty() {
             let mut draft = Draft::new(id, &self.state);
             draft.remove_members(&ended, turn.cx);

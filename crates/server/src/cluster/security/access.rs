@@ -16,6 +16,7 @@ use super::audit::{AuditLog, Decided};
 use crate::cluster::security::Caller;
 use crate::cluster::security::ListenerKind;
 use crate::config::BrokerConfig;
+use crate::node::Node;
 
 /// The authorizer with the access control entries of the published metadata. `None` if
 /// `authorizer.class.name` is not set: then every client may do everything.
@@ -145,6 +146,12 @@ impl AccessControl {
             sources: Arc::default(),
         };
         Ok(Self { authorizer: Some(RwLock::new(rules)), audit })
+    }
+
+    /// Makes each denial an event of the node.
+    pub(crate) fn reporting_to(mut self, node: &Arc<Node>) -> Self {
+        self.audit.node = Some(Arc::clone(node));
+        self
     }
 
     /// Takes over the entries of new metadata.
@@ -278,6 +285,27 @@ impl Access<'_> {
     /// client did not request this resource.
     pub(crate) fn shows(&self, operation: Operation, kind: ResourceKind, name: &str) -> bool {
         self.decide(operation, kind, name, Audit::Successes)
+    }
+
+    /// Whether the client may describe the cluster, all topics and all groups, with their settings.
+    pub(crate) fn shows_all(&self) -> bool {
+        let Some(Rules { authorizer, .. }) = &self.rules else { return true };
+        let all = [
+            (ResourceKind::Cluster, CLUSTER_NAME),
+            (ResourceKind::Topic, "*"),
+            (ResourceKind::Group, "*"),
+        ];
+        let denials =
+            AclFilter { permission: Some(kalda_security::Permission::Deny), ..AclFilter::ANY };
+        // A denial makes an exception from a wide grant.
+        let exceptions = authorizer.acls.find(&denials).map(|(_, acl)| (acl.resource, &*acl.name));
+        let mut resources = all
+            .into_iter()
+            .chain(exceptions.filter(|(kind, _)| all.iter().any(|it| it.0 == *kind)));
+        resources.all(|(kind, name)| {
+            self.shows(Operation::Describe, kind, name)
+                && self.shows(Operation::DescribeConfigs, kind, name)
+        })
     }
 
     /// Records that the client changes a topic because of its rights to the cluster. Otherwise the audit

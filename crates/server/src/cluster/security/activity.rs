@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::atomic::AtomicI64;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -70,6 +71,8 @@ pub(crate) struct OwnRow {
     activity: OnceLock<Arc<Activity>>,
     /// The client in the usage of topics, with a hash of its names.
     pub(crate) in_topics: OnceLock<(u64, Arc<Client>)>,
+    /// One more than the producer id of its latest transaction.
+    pub(crate) producer: AtomicI64,
 }
 
 impl Clone for OwnRow {

@@ -1,7 +1,7 @@
 //! The audit log: which client did what, and which rule decided.
 //!
-//! Denials are always in the node's own log, in the format of Kafka's `kafka.authorizer.logger`, which
-//! people search for. `audit.log.file` adds a file of its own.
+//! Denials are in the node's own log, in the format of Kafka's `kafka.authorizer.logger`, which people search for. Their
+//! repetitions are summed up there. `audit.log.file` adds a file with each of them.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -11,6 +11,8 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use kalda_env::{Clock, LogLimit};
+use kalda_extensions::events::{Event, Kind, Subject, short};
+use kalda_metadata::Image;
 use kalda_model::WallMs;
 use kalda_protocol::ApiKey;
 use kalda_security::{Operation, ResourceKind, Verdict};
@@ -19,6 +21,7 @@ use serde_json::json;
 
 use crate::cluster::security::Caller;
 use crate::config::BrokerConfig;
+use crate::node::Node;
 
 /// Its name among the loggers.
 pub(crate) use crate::node::log_levels::AUDIT_LOGGER as LOGGER;
@@ -55,6 +58,25 @@ impl fmt::Display for Decided<'_> {
 }
 
 impl Decided<'_> {
+    /// The event for a denial.
+    fn event(self, image: &Image) -> Event {
+        let (name, operation) = (self.name, self.operation);
+        let subject = match (self.kind, image.topics.by_name(name)) {
+            (ResourceKind::Topic, Some(topic)) => Subject::topic(name, topic.id),
+            (ResourceKind::Group, _) => Subject::Group(name.to_owned()),
+            (ResourceKind::TransactionalId, _) => Subject::Transaction(name.to_owned()),
+            _ => Subject::Cluster,
+        };
+        let is_producer = operation == Operation::Write && subject != Subject::Cluster;
+        let kind = if is_producer { Kind::ProducerRefused } else { Kind::Denied };
+        let right = format!("{operation} on {}:{}", title(self.kind), short(name));
+        let text = format!("lacks the right {right} for {}", self.call.unwrap_or(self.api.name()));
+        let topics = Vec::from_iter((self.kind == ResourceKind::Topic).then(|| short(name)));
+        let event =
+            Event { topics, ..Event::new(kind, subject, &right, &text) }.by(self.caller.actor());
+        event.advising("`kalda acl explain` names the rule, and the ACL that would allow it.")
+    }
+
     fn to_json(self, at: WallMs) -> String {
         let mut line = json!({
             "time_ms": at.0,
@@ -120,7 +142,11 @@ fn is_change(operation: Operation) -> bool {
 
 /// Where decisions are written.
 #[derive(Debug)]
-pub(super) struct AuditLog(Option<AuditFile>);
+pub(super) struct AuditLog {
+    file: Option<AuditFile>,
+    /// Gets the denials. The log is opened first, so that a wrong setting stops the start before a directory is touched.
+    pub(super) node: Option<Arc<Node>>,
+}
 
 #[derive(Debug)]
 struct AuditFile {
@@ -143,11 +169,11 @@ impl AuditLog {
         let is_true = |name: &str| value(name).eq_ignore_ascii_case("true");
         let path = value(FILE);
         if path.is_empty() {
-            return Ok(Self(None));
+            return Ok(Self { file: None, node: None });
         }
         let file = open(Path::new(path));
         let file = file.map_err(|error| format!("{FILE}: {path} cannot be written: {error}"))?;
-        Ok(Self(Some(AuditFile {
+        let file = Some(AuditFile {
             path: path.into(),
             file: Mutex::new(file),
             is_json: value("audit.log.format") == "json",
@@ -158,37 +184,39 @@ impl AuditLog {
             },
             failures: LogLimit::default(),
             clock,
-        })))
+        });
+        Ok(Self { file, node: None })
     }
 
     /// Whether the log contains it when a client was allowed to do this.
     pub(super) fn has_successes(&self, operation: Operation) -> bool {
-        self.0.as_ref().is_some_and(|file| file.recorded.has(operation))
+        self.file.as_ref().is_some_and(|file| file.recorded.has(operation))
             || tracing::enabled!(target: LOGGER, tracing::Level::DEBUG)
     }
 
     /// Whether the log contains everything that clients were allowed to do.
     pub(super) fn has_all(&self) -> bool {
-        self.0.as_ref().is_some_and(|file| file.recorded == Recorded::All)
+        self.file.as_ref().is_some_and(|file| file.recorded == Recorded::All)
             || tracing::enabled!(target: LOGGER, tracing::Level::DEBUG)
     }
 
     /// Whether the file contains this change of a client, with or without an authorizer.
     pub(super) fn has_change(&self, operation: Operation) -> bool {
-        self.0
+        self.file
             .as_ref()
             .is_some_and(|file| file.recorded != Recorded::Denials && is_change(operation))
     }
 
     pub(super) fn write(&self, decided: Decided<'_>) {
-        if decided.verdict.is_allowed {
-            tracing::debug!(target: LOGGER, "{decided}");
-        } else {
+        let is_new = |node: &Arc<Node>| node.note(decided.event(&node.image()));
+        if !decided.verdict.is_allowed && self.node.as_ref().is_none_or(is_new) {
             tracing::info!(target: LOGGER, "{decided}");
+        } else {
+            tracing::debug!(target: LOGGER, "{decided}");
         }
         // A node that acts for a user is in every file, because also denials then name that user.
         let is_always = !decided.verdict.is_allowed || decided.api == ApiKey::SaslAuthenticate;
-        match &self.0 {
+        match &self.file {
             Some(file) if is_always || file.recorded.has(decided.operation) => {
                 file.write(decided);
             }

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use kalda_extensions::events::{Actor, Event, Kind, Subject};
 use kalda_extensions::state::change::Author;
 use kalda_model::WallMs;
 use kalda_security::{Groups, Identity, Principal};
@@ -26,6 +27,18 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
+    /// The client in an event.
+    pub(crate) fn actor(&self) -> Actor {
+        let client_id = self.client_id.as_deref().unwrap_or_default();
+        Actor::new(&self.principal.name, client_id, &self.address.to_string())
+    }
+
+    /// The event for a connection that cannot be used. The client has not shown who it is.
+    pub(crate) fn refusal(&self, cause: &str, text: &str) -> Event {
+        let event = Event::new(Kind::ConnectionRefused, Subject::Cluster, cause, text);
+        event.by(Actor { user: String::new(), ..self.actor() })
+    }
+
     pub(crate) fn identity(&self) -> Identity<'_> {
         Identity { principal: &self.principal, groups: self.groups.principals() }
     }

@@ -3,9 +3,9 @@
 //! Before the login, a client can only send ApiVersions once, SaslHandshake and SaslAuthenticate.
 //! After SaslHandshake v0, the messages of the exchange have no Kafka headers.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
+use kalda_extensions::events::short;
 use kalda_metadata::Image;
 use kalda_model::{MonotonicMs, Offset};
 use kalda_protocol::stored::metadata::{MetadataRecord, UserScramCredentialRecord};
@@ -15,13 +15,16 @@ use kalda_security::sasl::{Mechanism, Nonce, SaslServer, Step};
 use kalda_security::{Groups, Principal};
 use parking_lot::Mutex;
 
-use super::ListenerSecurity;
 use super::listener::Accounts;
+use super::{Caller, ListenerSecurity};
 use crate::cluster::Cluster;
 use crate::node::Node;
 
 /// A client may log in again only after this time, so that it cannot keep the broker busy with it.
 const PAUSE_MS: i64 = 1000;
+
+const LOGIN_REMEDY: &str =
+    "Check sasl.mechanism and the credentials in the client. `kalda user list` shows the users.";
 
 /// The login of one connection.
 #[derive(Debug)]
@@ -177,9 +180,9 @@ impl Login {
     }
 
     /// Handles a message of the exchange. After SASL_AUTHENTICATION_FAILED the connection must close.
-    pub(crate) async fn step(&self, bytes: &[u8], remote: SocketAddr, cluster: &Cluster) -> Reply {
+    pub(crate) async fn step(&self, bytes: &[u8], caller: &Caller, cluster: &Cluster) -> Reply {
         self.hash_token(bytes, cluster).await;
-        let reply = self.step_now(bytes, remote, &cluster.node);
+        let reply = self.step_now(bytes, caller, &cluster.node);
         if reply.error == ErrorCode::SaslAuthenticationFailed {
             // Slows down clients that try passwords.
             tokio::time::sleep(self.security.failure_delay).await;
@@ -201,7 +204,7 @@ impl Login {
         let _hashed = tokio::task::spawn_blocking(hash).await;
     }
 
-    fn step_now(&self, bytes: &[u8], remote: SocketAddr, node: &Node) -> Reply {
+    fn step_now(&self, bytes: &[u8], caller: &Caller, node: &Node) -> Reply {
         let mut state = self.state.lock();
         let exchange = match &mut *state {
             State::Exchange(exchange) => exchange,
@@ -216,26 +219,27 @@ impl Login {
                 return Reply::refused(ErrorCode::IllegalSaslState, text);
             }
         };
-        let (bytes, principal, groups, lifetime_ms, is_token) =
-            match exchange.server.step(bytes, node.clock.wall_ms().0) {
-                Ok(Step::Continue(bytes)) => return Reply::challenge(bytes),
-                Ok(Step::Done { bytes, principal, groups, lifetime_ms, is_token }) => {
-                    (bytes, principal, groups, lifetime_ms, is_token)
-                }
-                Err(failure) => {
-                    tracing::warn!(
-                        "client {} cannot log in to listener {}{}: {}",
-                        remote,
-                        self.security.listener,
-                        failure
-                            .user
-                            .map_or(String::new(), |user| format!(" as {}", user.escape_debug())),
-                        failure.reason
-                    );
-                    *state = State::Failed;
-                    return Reply::refused(ErrorCode::SaslAuthenticationFailed, &failure.message);
-                }
-            };
+        let (bytes, principal, groups, lifetime_ms, is_token) = match exchange
+            .server
+            .step(bytes, node.clock.wall_ms().0)
+        {
+            Ok(Step::Continue(bytes)) => return Reply::challenge(bytes),
+            Ok(Step::Done { bytes, principal, groups, lifetime_ms, is_token }) => {
+                (bytes, principal, groups, lifetime_ms, is_token)
+            }
+            Err(failure) => {
+                let user =
+                    failure.user.map(|user| format!(" as {}", short(&user))).unwrap_or_default();
+                let (listener, mechanism) = (&self.security.listener, exchange.mechanism.name());
+                let text = format!(
+                    "cannot log in to listener {listener}{user} with {mechanism}: {}",
+                    failure.reason
+                );
+                node.note(caller.refusal(&format!("login{user}"), &text).advising(LOGIN_REMEDY));
+                *state = State::Failed;
+                return Reply::refused(ErrorCode::SaslAuthenticationFailed, &failure.message);
+            }
+        };
         if let Some(before) = &exchange.before
             && before.principal != principal
         {

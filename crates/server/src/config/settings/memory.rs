@@ -73,6 +73,11 @@ impl Memory {
         self.0 / 8
     }
 
+    /// For the recent events.
+    pub(crate) fn for_events(self) -> usize {
+        (self.0 / 128).min(16 << 20)
+    }
+
     pub(crate) fn for_fetch_sessions(self) -> usize {
         self.0 / 16
     }

@@ -362,6 +362,9 @@ impl<C: Hosted> LiveShard<C> {
             }
         };
         active.settle();
+        for event in active.shard.take_events() {
+            coordinators.node.note(event);
+        }
         if refused == Some(AppendCondition::OTHER_END) {
             self.on_other_writer(coordinators);
         }

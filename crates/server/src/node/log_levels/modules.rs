@@ -30,7 +30,6 @@ const MOVED: &[(&str, &str)] = &[
     ("producer_ids", "coordinators::producer_ids"),
     ("quorum", "cluster::quorum"),
     ("replication_quotas", "replicas::replication_quotas"),
-    ("reported", "requests::reported"),
     ("security", "cluster::security"),
     ("shard", "start::shard"),
     ("shares", "coordinators::shares"),

@@ -15,6 +15,8 @@ pub(super) fn refusal(text: &str, access: &Access<'_>) -> Option<DescribeCluster
     let error = match call.right() {
         Right::DescribeCluster => access.cluster(Operation::Describe),
         Right::AlterCluster => access.cluster(Operation::Alter),
+        Right::DescribeAll if access.shows_all() => Ok(()),
+        Right::DescribeAll => access.cluster(Operation::Alter),
         Right::ClusterAction => access.cluster(Operation::ClusterAction),
         Right::DescribeTopic(topic) => access.topic(Operation::Describe, topic),
         Right::ReadTopic(topic) => access.topic(Operation::Read, topic),

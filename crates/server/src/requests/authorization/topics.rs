@@ -313,6 +313,10 @@ impl Authorize for OffsetForLeaderEpochRequest {
 
 impl Authorize for DescribeProducersRequest {
     fn authorize(&mut self, access: &Access<'_>, _: &Image) -> Refused<DescribeProducersResponse> {
+        // Kafka demands Read, although the response has no records. A viewer must find hanging transactions.
+        if access.shows_all() {
+            return Refused::Nothing;
+        }
         let refused =
             take_refused(&mut self.topics, |topic| access.topic(Operation::Read, &topic.name));
         Refused::part(refused, |response: &mut DescribeProducersResponse, refused| {

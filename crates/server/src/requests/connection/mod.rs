@@ -21,6 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use kalda_extensions::events::{self, Kind, Subject};
 use kalda_model::{BrokerEpoch, BrokerId, MonotonicMs};
 use kalda_net::Stream;
 use kalda_protocol::ErrorCode;
@@ -340,10 +341,22 @@ impl Connection {
         let _sent = self.stream.try_write(&ALERT);
     }
 
-    /// Whether the log has not named the client's address for a while.
-    pub(crate) fn is_newly_refused(&self) -> bool {
-        let now_ms = self.broker.node.clock.monotonic_ms();
-        self.broker.clients.reported.is_due(self.peer.remote.ip(), now_ms)
+    /// Notes why this node has closed the connection.
+    pub(crate) fn on_refused(&self, why: &Ended) {
+        let cause = match why {
+            Ended::Tls { .. } => "tls",
+            Ended::Stalled(_) => "stalled",
+            Ended::Refused(_) => "request",
+            Ended::Frame(_) | Ended::Io(_) => "frame",
+        };
+        let caller = self.peer.last_caller();
+        let text = format!("has lost its connection: {why}");
+        let event = match self.peer.is_logged_in() && cause != "tls" {
+            true => events::Event::new(Kind::ConnectionRefused, Subject::Cluster, cause, &text)
+                .by(caller.actor()),
+            false => caller.refusal(cause, &text),
+        };
+        self.broker.node.note(event);
     }
 
     /// Notifies the local controller if a broker used this connection, and the telemetry if the

@@ -25,7 +25,7 @@ impl Handle for SaslAuthenticateRequest {
                 ..SaslAuthenticateResponse::default()
             };
         };
-        let reply = login.step(&self.auth_bytes, cx.peer.remote, &cx.broker.cluster).await;
+        let reply = login.step(&self.auth_bytes, &cx.caller, &cx.broker.cluster).await;
         cx.peer.on_login(&reply);
         SaslAuthenticateResponse {
             error_code: reply.error.code(),

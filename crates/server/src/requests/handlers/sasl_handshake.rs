@@ -1,6 +1,7 @@
 //! SaslHandshake (key 17, v0–1, KIP-43): a client selects a SASL mechanism. After v0, the messages of
 //! the exchange have no Kafka headers; after v1, they are SaslAuthenticate requests (KIP-152).
 
+use kalda_extensions::events::short;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 
@@ -10,11 +11,11 @@ impl Handle for SaslHandshakeRequest {
     async fn handle(self, cx: &RequestContext) -> SaslHandshakeResponse {
         let Some(login) = &cx.peer.login else {
             let protocol = cx.broker.cluster.listeners[cx.peer.listener].security.protocol;
-            tracing::warn!(
-                "client {} uses SASL ({}), but this listener has none: set security.protocol={protocol} in the client",
-                cx.peer.remote,
-                self.mechanism.escape_debug()
+            let text = format!(
+                "uses SASL ({}), but this listener has none: set security.protocol={protocol} in the client",
+                short(&self.mechanism)
             );
+            cx.broker.node.note(cx.caller.refusal("sasl", &text));
             let error_code = ErrorCode::IllegalSaslState.code();
             return SaslHandshakeResponse { error_code, mechanisms: Vec::new() };
         };
@@ -23,12 +24,11 @@ impl Handle for SaslHandshakeRequest {
         let error = match login.select(&self.mechanism, cx.version > 0, &cx.broker.cluster) {
             Ok(()) => ErrorCode::None,
             Err(error) => {
-                tracing::warn!(
-                    "client {} cannot use the SASL mechanism {} at listener {}: {error}",
-                    cx.peer.remote,
-                    self.mechanism.escape_debug(),
-                    login.security().listener
+                let (mechanism, listener) = (short(&self.mechanism), &login.security().listener);
+                let text = format!(
+                    "cannot use the SASL mechanism {mechanism} at listener {listener}: {error}"
                 );
+                cx.broker.node.note(cx.caller.refusal("sasl.mechanism", &text));
                 if error == ErrorCode::UnsupportedSaslMechanism {
                     cx.peer.close();
                 }

@@ -31,6 +31,7 @@ const IDLE_MAX: usize = 10_000;
 
 /// A group, and its part of the positions.
 struct Group {
+    id: String,
     labels: Labels,
     summary: GroupSummary,
     threshold: Threshold,
@@ -89,6 +90,10 @@ impl Groups {
             seen.positions.push(Position::new(labels, (source.id, index), Some(next)));
         }
         lags.find(broker, image, &mut seen.positions).await;
+        let consumers = seen.groups.iter().filter(|group| !group.is_share());
+        let positions =
+            consumers.map(|group| (&*group.id, &seen.positions[group.positions.clone()]));
+        lags.overtaken.look(&broker.node, image, positions);
         seen
     }
 
@@ -106,7 +111,14 @@ impl Groups {
         let resource = ConfigResource { kind: ResourceType::Group, name: id.into() };
         let threshold = Threshold::of(|name| image.configs.value(&resource, name));
         let positions = first..self.positions.len();
-        self.groups.push(Group { labels, summary, threshold, positions, topics });
+        self.groups.push(Group {
+            id: id.to_owned(),
+            labels,
+            summary,
+            threshold,
+            positions,
+            topics,
+        });
     }
 
     /// Writes the metrics of all groups. Those that the alerts need come first.

@@ -46,7 +46,7 @@ type PartitionKey = (TopicId, i32);
 /// A group's position in a partition.
 pub(super) struct Position {
     pub(super) labels: Labels,
-    place: PartitionKey,
+    pub(super) place: PartitionKey,
     /// Where the group continues, if that is known.
     next: Option<Next>,
     /// The offset of that record, once the log is known.
@@ -77,6 +77,7 @@ impl Position {
 #[derive(Default)]
 pub(super) struct Lags {
     pub(super) peers: Arc<Peers>,
+    pub(super) overtaken: super::overtaken::Overtaken,
     remembered: Mutex<Remembered>,
 }
 

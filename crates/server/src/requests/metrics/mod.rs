@@ -13,6 +13,7 @@ mod lag;
 mod losses;
 mod machine;
 pub(crate) mod memory;
+mod overtaken;
 pub(crate) mod page;
 mod requests;
 mod shares;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_console::Console;
+use kalda_console::{Console, Look};
+use kalda_extensions::events::trouble;
 use kalda_metrics::{Format, Page};
 use tokio::sync::Mutex;
 
@@ -16,6 +17,7 @@ use super::lag::Lags;
 use super::machine;
 use super::topics::Topics;
 use super::{losses, memory, tier, views};
+use crate::replicas::hanging::OpenTransactions;
 use crate::requests::broker::Broker;
 use crate::requests::console;
 
@@ -46,7 +48,15 @@ impl Pages {
 
     /// Writes the history and the alerts of the node until the future is dropped.
     pub(crate) async fn watch(&self) {
-        self.broker.watch.run(async || self.write(Format::Prometheus).await).await;
+        let (broker, mut open) = (&self.broker, OpenTransactions::default());
+        let look = async || {
+            let metrics = self.write(Format::Prometheus).await;
+            open.look(&broker.node);
+            let report = broker.node.suspects();
+            let trouble = trouble::find(&report.rows, report.now_ms);
+            Look { metrics, trouble, forecasts: broker.replicas.space.forecasts(&broker.node) }
+        };
+        broker.watch.run(look).await;
     }
 
     /// A page with the current values. Clients that wait for the same page share the next one.

@@ -138,6 +138,9 @@ fn report(broker: &Broker, caller: &Caller, only: Option<&str>) -> Report {
             }
         }
         if found != TopicReport::default() {
+            let tables = || broker.clients.usage.tables.all();
+            let rate = |role| tables().map(|table| table.lock().rate(topic.id, role, now)).sum();
+            found.rates = Some([Role::Writer, Role::Reader].map(rate));
             topics.insert(topic.name.to_string(), found);
         }
     }

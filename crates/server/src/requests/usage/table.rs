@@ -94,6 +94,11 @@ impl Table {
         })
     }
 
+    /// The bytes per second of all clients with this role.
+    pub(super) fn rate(&self, topic: TopicId, role: Role, now: WallMs) -> f64 {
+        self.rows_of(topic, role).map(|row| row.rate(now.0)).sum()
+    }
+
     fn rows_of(&self, topic: TopicId, role: Role) -> impl Iterator<Item = &Row> {
         self.rows.range((topic, role, 0)..=(topic, role, u64::MAX)).map(|(_, row)| row)
     }

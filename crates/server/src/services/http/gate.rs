@@ -7,6 +7,7 @@ use std::sync::Arc;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
 use hyper::{Request, Response};
+use kalda_extensions::events::{Actor, Event, Kind, Subject};
 use kalda_http::{Bound, Failure, RestApi, Sender, Settings, Sites, Upload, UploadMemory, User};
 use kalda_security::{Groups, Principal};
 use kalda_web::Body;
@@ -175,14 +176,15 @@ impl Gate {
         }
     }
 
-    /// Logs why a client was refused, but not each time that it tries again.
+    /// Notes why a client was refused.
     pub(super) fn report(&self, address: IpAddr, why: &str) {
-        if self.broker.clients.reported.is_due(address, self.broker.node.clock.monotonic_ms()) {
-            tracing::warn!(
-                "refused the HTTP client {address}: {:.500}",
-                why.escape_debug().to_string()
-            );
-        }
+        let event = Event::new(
+            Kind::ConnectionRefused,
+            Subject::Cluster,
+            "http",
+            &format!("is refused at an HTTP port: {why}"),
+        );
+        self.broker.node.note(event.by(Actor::new("", "", &address.to_string())));
     }
 }
 

@@ -2,6 +2,7 @@
 //! makes the image visible to the whole node (`BrokerMetadataPublisher`).
 
 pub(super) mod deleted;
+mod explain;
 mod replica;
 pub(super) mod shrunk;
 mod step;
@@ -147,6 +148,7 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
         let work = move || apply_to_logs(&owner, &image, &changes, &kept);
         broker.node.on_disk("kalda-publish", work).await;
     }
+    explain::note(&broker.node, &before, image, changes);
     let dynamic = broker.node.dynamic();
     broker.publish(image.clone(), end);
     if dynamic != broker.node.dynamic() {

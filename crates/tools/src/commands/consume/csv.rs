@@ -30,7 +30,7 @@ pub(super) fn row(record: &ConsumedRecord, headers: &[u8]) -> String {
     )
 }
 
-fn cell(bytes: &[u8]) -> String {
+pub(super) fn cell(bytes: &[u8]) -> String {
     let Some(text) = str::from_utf8(bytes).ok().filter(|it| !it.contains('\0')) else {
         return format!("\"base64:{}\"", BASE64_STANDARD.encode(bytes));
     };

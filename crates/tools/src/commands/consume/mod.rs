@@ -3,6 +3,7 @@
 mod csv;
 mod key;
 mod serdes;
+mod several;
 mod template;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -36,7 +37,7 @@ use template::{Style, Template};
 pub(super) fn command() -> Command {
     Command::of_cluster("consume", "Prints records. The short options are those of kcat.", run)
         .needs("Read on the topic, and with -G on the group")
-        .notes("The exit code is 4 if records are missing, for example behind an open transaction or in a partition without a leader.")
+        .notes("Several topics, such as orders,payments, are read to their present ends and merged by time. Each line then begins with its topic. The exit code is 4 if records are missing, for example behind an open transaction or in a partition without a leader.")
         .example("consume orders -o 1h-ago -e")
         .args([
             flag("consumer", "Accepted and ignored.").short('C').hide(true),
@@ -61,12 +62,13 @@ pub(super) fn command() -> Command {
             flag("null", "Print keys and values that are null or empty as NULL.").short('Z'),
             option("offset", "OFFSET", "Where to start: beginning, end, an offset, -N for N records before the end, 1h-ago, 2026-03-01T12:00:00Z, or s@MS in milliseconds. A second -o with e@ and a time says where to end. (default: beginning)").short('o'),
             number("partition", "PARTITION", "Only this partition.").short('p'),
+            flag("prefixed", "All topics whose names begin with TOPIC.").conflicts_with_all(["group", "partition"]),
             flag("quiet", "Accepted and ignored.").short('q').hide(true),
             flag("schema", "Print keys and values that have a schema as JSON."),
             option("schema-registry", "URL", "Another schema registry than that of the cluster.").short('r'),
             option("serdes", "SIDE=TYPE", "How to print binary keys or values, such as value='>q' for Java's long: b, h, i and q are integers of 1, 2, 4 and 8 bytes, in capitals without a sign. avro is like --schema.").short('s'),
             option("template", "FORMAT", "How to print a record: %t topic, %p partition, %o offset, %T timestamp, %h headers, %k key, %K its length, %s value, %S its length, %R its length as four bytes; \\n \\t \\xNN.").short('f'),
-            option("topic", "TOPIC", "The topic.").short('t'),
+            option("topic", "TOPIC", "The topic. Can be repeated.").short('t'),
             flag("unbuffered", "Write each record at once.").short('u'),
             operand("TOPIC").required(false),
         ])
@@ -75,12 +77,21 @@ pub(super) fn command() -> Command {
 fn run(request: &Request) -> Outcome {
     let parsed = &request.parsed;
     let (keys, last) = (keys_of(parsed)?, last_of(parsed)?);
-    let topics: Vec<String> =
-        parsed.values("topic").map(str::to_owned).chain(request.words.clone()).collect();
-    let [topic] = &topics[..] else {
-        return Err(Failure::usage("consume reads one topic: name it with -t"));
-    };
+    let operands = parsed.values("topic").chain(request.words.iter().map(String::as_str));
+    let topics = Vec::from_iter(
+        operands.flat_map(|names| names.split(',')).map(|name| name.trim().to_owned()),
+    );
+    if topics.is_empty() || topics.iter().any(String::is_empty) {
+        return Err(Failure::usage("Name the topics, as in: kalda consume orders,payments"));
+    }
+    let (topic, is_several) = (&topics[0], topics.len() > 1 || parsed.has("prefixed"));
+    if is_several && (parsed.has("group") || parsed.has("partition")) {
+        return Err(Failure::usage("-G and -p need a single topic."));
+    }
     let mut printer = Printer::new(parsed)?;
+    if is_several && !parsed.has("template") {
+        printer.template = printer.template.with_topic();
+    }
     let mut properties = Properties::default();
     properties.set("auto.offset.reset", "earliest");
     // As in kcat.
@@ -89,23 +100,36 @@ fn run(request: &Request) -> Outcome {
     if let Some(group) = parsed.value("group")? {
         properties.set("group.id", group);
         let client = client(parsed, properties, "consume")?;
-        printer.find_schemas(parsed, &client)?;
+        printer.begin(parsed, &client)?;
         return block_on(read_in_group(&client, topic, parsed.has("exit"), &mut printer));
     }
-    let mut selection = Selection {
-        partition: parsed.number("partition")?,
-        end: if parsed.has("exit") || keys != Keys::All { End::Now } else { End::Never },
-        keys,
-        filter: RecordFilter::parse(parsed.value("match")?.unwrap_or_default())
-            .map_err(Failure::usage)?,
-        ..Selection::of(topic)
+    let select = |topic: &str, schemas: &Arc<Schemas>| {
+        let has_end = parsed.has("exit") || keys != Keys::All || is_several;
+        let mut selection = Selection {
+            partition: parsed.number("partition")?,
+            end: if has_end { End::Now } else { End::Never },
+            keys: keys.clone(),
+            filter: RecordFilter::parse(parsed.value("match")?.unwrap_or_default())
+                .map_err(Failure::usage)?,
+            schemas: Arc::clone(schemas),
+            ..Selection::of(topic)
+        };
+        select_offsets(parsed, &mut selection).map(|()| selection)
     };
-    select_offsets(parsed, &mut selection)?;
+    // A wrong option needs no cluster to be noticed.
+    select(topic, &printer.schemas)?;
     let client = client(parsed, properties, "consume")?;
-    printer.find_schemas(parsed, &client)?;
-    selection.schemas = Arc::clone(&printer.schemas);
+    printer.begin(parsed, &client)?;
     block_on(async {
-        let reader = reading::open(&client, selection).await?;
+        if is_several {
+            let topics = several::topics(&client, topics.clone(), parsed.has("prefixed")).await?;
+            let selections = topics
+                .iter()
+                .map(|topic| select(topic, &printer.schemas))
+                .collect::<Outcome<_>>()?;
+            return several::print(&client, selections, last, &mut printer).await;
+        }
+        let reader = reading::open(&client, select(topic, &printer.schemas)?).await?;
         match last {
             Some(count) => printer.print(&reader.last(count, usize::MAX).await?).await,
             None => read(reader, &mut printer).await,
@@ -218,6 +242,7 @@ struct Printer {
     /// How many more to print, if there is a limit.
     left: Option<usize>,
     output: Output,
+    line: Vec<u8>,
     decodes: bool,
     serdes: Serdes,
     schemas: Arc<Schemas>,
@@ -233,10 +258,6 @@ impl Printer {
             None => Template::delimited(parsed.value("key-delimiter")?, delimiter),
         };
         let serdes = Serdes::parse(parsed.values("serdes"))?;
-        let mut output = stdout();
-        if template == Template::Csv {
-            output.write_all(csv::HEADER.as_bytes())?;
-        }
         Ok(Self {
             template,
             style: Style {
@@ -245,33 +266,40 @@ impl Printer {
             },
             is_unbuffered: parsed.has("unbuffered"),
             left: parsed.number("count")?.filter(|count| *count > 0),
-            output,
+            output: stdout(),
+            line: Vec::new(),
             decodes: parsed.has("schema") || parsed.has("schema-registry") || serdes.has_schema,
             serdes,
             schemas: Arc::default(),
         })
     }
 
-    fn find_schemas(&mut self, parsed: &Parsed, client: &Client) -> Outcome {
+    /// Finds the schemas, and prints the header.
+    fn begin(&mut self, parsed: &Parsed, client: &Client) -> Outcome {
         self.schemas = with_schema::registry(parsed, client)?.into();
-        Ok(())
+        Ok(self.output.write_all(self.template.header().as_bytes())?)
+    }
+
+    /// A record as it is printed.
+    async fn line(&mut self, record: &ConsumedRecord) -> Outcome<&[u8]> {
+        let decoded = match self.decodes {
+            true => {
+                Some(with_schema::decoded(&self.schemas, record).await.map_err(Failure::Message)?)
+            }
+            false => None,
+        };
+        let decoded = self.serdes.unpack(record, decoded)?;
+        self.line.clear();
+        self.template.write(decoded.as_ref().unwrap_or(record), self.style, &mut self.line);
+        Ok(&self.line)
     }
 
     /// Prints the records, up to the limit.
     async fn print(&mut self, records: &[ConsumedRecord]) -> Outcome {
         let count = self.left.map_or(records.len(), |left| left.min(records.len()));
-        let mut line = Vec::new();
         for record in &records[..count] {
-            line.clear();
-            let decoded = match self.decodes {
-                true => Some(
-                    with_schema::decoded(&self.schemas, record).await.map_err(Failure::Message)?,
-                ),
-                false => None,
-            };
-            let decoded = self.serdes.unpack(record, decoded)?;
-            self.template.write(decoded.as_ref().unwrap_or(record), self.style, &mut line);
-            self.output.write_all(&line)?;
+            self.line(record).await?;
+            self.output.write_all(&self.line)?;
             if self.is_unbuffered {
                 self.output.flush()?;
             }

@@ -8,6 +8,8 @@ use kalda_client::ConsumedRecord;
 use kalda_records::TimestampType;
 use serde::Serialize;
 
+use super::csv;
+
 /// How a record is printed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Template {
@@ -17,6 +19,8 @@ pub(super) enum Template {
     Json,
     /// A row for a spreadsheet.
     Csv,
+    /// The same, with the topic in the first column.
+    CsvWithTopic,
 }
 
 /// What applies to all templates.
@@ -85,6 +89,26 @@ impl Template {
         Self::Parts(key.chain([Part::Value, Part::Text(unescape(delimiter))]).collect())
     }
 
+    /// The template for several topics.
+    pub(super) fn with_topic(self) -> Self {
+        match self {
+            Self::Parts(parts) => {
+                Self::Parts([vec![Part::Topic, Part::Text(b"\t".to_vec())], parts].concat())
+            }
+            Self::Csv | Self::CsvWithTopic => Self::CsvWithTopic,
+            Self::Json => Self::Json,
+        }
+    }
+
+    /// What precedes the first record.
+    pub(super) fn header(&self) -> String {
+        match self {
+            Self::Csv => csv::HEADER.to_owned(),
+            Self::CsvWithTopic => csv::HEADER.replace("partition", "topic,partition"),
+            Self::Parts(_) | Self::Json => String::new(),
+        }
+    }
+
     /// Appends a record.
     pub(super) fn write(&self, record: &ConsumedRecord, style: Style, out: &mut Vec<u8>) {
         let start = out.len();
@@ -105,10 +129,15 @@ impl Template {
                     .expect("a vector takes any text");
                 out.push(b'\n');
             }
-            Self::Csv => {
+            Self::Csv | Self::CsvWithTopic => {
+                if *self == Self::CsvWithTopic {
+                    out.extend(
+                        format!("{},", csv::cell(record.partition.topic.as_bytes())).into_bytes(),
+                    );
+                }
                 let mut headers = Vec::new();
                 Part::Headers.write(record, style.null, &mut headers);
-                out.extend(super::csv::row(record, &headers).into_bytes());
+                out.extend(csv::row(record, &headers).into_bytes());
             }
         }
         style.escape(out, start);

@@ -11,12 +11,14 @@ mod nodes;
 mod settings;
 mod space;
 mod systemd;
+mod trouble;
 mod work;
 
 use std::path::Path;
 
 use kalda_client::{Client, Properties};
 use kalda_env::{Clock as _, SystemClock};
+use kalda_extensions::events::trouble::Rule;
 use kalda_inspect::health::{self, Health, HealthReport, agreement, cause, is_forbidden};
 use serde_json::json;
 use tracing::subscriber::NoSubscriber;
@@ -160,7 +162,17 @@ async fn examine(
         (nodes::addresses(&brokers, &state, target, now_ms), versions)
     };
     // Each of these waits the whole timeout for a broker that has died and is not fenced yet.
-    let (listeners, brokers, (disks, diskless), transactions, groups, jobs, clocks) = tokio::join!(
+    let (
+        listeners,
+        brokers,
+        (mut disks, diskless),
+        transactions,
+        groups,
+        jobs,
+        clocks,
+        trouble,
+        forecasts,
+    ) = tokio::join!(
         listeners::note(&admin, &state),
         brokers,
         data::disks(&admin, &state, target),
@@ -168,7 +180,14 @@ async fn examine(
         groups::check(&admin, target, now_ms),
         work::jobs(&admin, target),
         nodes::clocks(&admin, &state),
+        trouble::find(&admin),
+        trouble::forecasts(&admin, &state, target),
     );
+    disks.extend(forecasts.0);
+    notes.extend(forecasts.1);
+    let groups = [trouble::findings(&trouble, Rule::UnstableGroup, target), groups].concat();
+    let mut producers = trouble::findings(&trouble, Rule::FailingProducer, target);
+    producers.extend(work::producers(&state, target).into_iter().flatten());
     notes.extend(diskless.into_iter().chain(listeners));
     let (addresses, versions) = brokers;
     let mut checked = vec![
@@ -187,7 +206,7 @@ async fn examine(
     );
     notes.extend(jobs.1);
     checked.extend(jobs.0.map(|findings| ("Jobs", findings)));
-    checked.extend(work::producers(&state, target).map(|findings| ("Producers", findings)));
+    checked.extend((!producers.is_empty()).then_some(("Producers", producers)));
     checked.extend(work::coordinators(&state, target).map(|findings| ("Memory", findings)));
     checked.extend(work::failed_records(&state, target).map(|findings| ("Queues", findings)));
     checked.extend(work::blocked(&state, target).map(|findings| ("Blocked work", findings)));

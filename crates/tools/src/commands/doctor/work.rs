@@ -15,7 +15,9 @@ pub(super) async fn transactions(
     target: &Target,
     now_ms: i64,
 ) -> Vec<Finding> {
+    let found = search(admin, &state.topics, now_ms).await;
     let hangs = |open: &Open| {
+        let of = found.client(open).map(|client| format!(" of {client}")).unwrap_or_default();
         let (partition, start) = (&open.partition, open.state.current_txn_start_offset);
         let arguments = format!(
             "transactions abort --topic {} --partition {} --start-offset {start}",
@@ -23,12 +25,11 @@ pub(super) async fn transactions(
         );
         Finding::new(
             format!(
-                "A transaction in {partition} never ends, so that readers of committed records stop at offset {start}."
+                "A transaction{of} in {partition} never ends, so that readers of committed records stop at offset {start}."
             ),
             target.command(&arguments),
         )
     };
-    let found = search(admin, &state.topics, now_ms).await;
     let gaps = found.gaps().into_iter();
     let gaps =
         gaps.flat_map(|gap| unchecked("The transactions", &gap, target.command("cluster health")));

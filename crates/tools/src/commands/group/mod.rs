@@ -4,12 +4,13 @@ mod lag;
 mod seek;
 
 use kalda_client::admin::{ConfigResource, GroupListing, ResourceType};
+use kalda_inspect::events::Query;
 use kalda_inspect::groups::Kind;
 use kalda_operations::groups;
 use kalda_operations::settings::Owner;
 
 use super::args::{dry_run, flag, json, operand, option, topic_id, yes};
-use super::{Command, Request, settings};
+use super::{Command, Request, events, settings};
 use crate::failure::{Failure, Outcome};
 use crate::kafka::{consumer_groups, share_groups, streams_groups};
 use crate::options::Format;
@@ -19,8 +20,8 @@ use std::io::Write as _;
 
 pub(super) fn command() -> Command {
     Command::noun("group", "Manages consumer, share and streams groups.").verbs([
-        Command::of_cluster("describe", "Shows the offsets and the lag of a group.", describe)
-            .notes("The lag is the number of records that the group still has to read. It includes partitions without a commit.")
+        Command::of_cluster("describe", "Shows the offsets and the lag of a group, and its last rebalances.", describe)
+            .notes("The lag is the number of records that the group still has to read. It includes partitions without a commit. The last events follow on the standard error.")
             .needs("Describe on the group and its topics")
             .example("group describe billing")
             .args([
@@ -28,6 +29,7 @@ pub(super) fn command() -> Command {
                 flag("members", "Show the members instead of the offsets."),
                 settings::shown().conflicts_with("members"),
                 flag("topology", "Show the topology of a streams group instead.").conflicts_with_all(["members", "settings", "json"]),
+                events::only().conflicts_with_all(["members", "settings", "topology"]),
                 json(),
             ]),
         Command::of_cluster("alter", "Changes the settings of a group, also before it has its first member.", alter)
@@ -103,8 +105,18 @@ fn describe(request: &Request) -> Outcome {
     if request.parsed.has("settings") {
         return settings::describe(request, &resource(request));
     }
+    let query = Query::Group(request.name().to_owned());
+    if request.parsed.has("events") {
+        return events::print_only(request, &query);
+    }
     if !request.parsed.has("members") && !request.parsed.has("topology") {
-        return lag::print(request);
+        let outcome = lag::print(request);
+        // They also say why a group is gone.
+        if !matches!(&outcome, Err(Failure::Client(error)) if error.is_retriable() || error.is_authentication())
+        {
+            events::add(request, &query);
+        }
+        return outcome;
     }
     let kind = Kind::of(&require(request)?);
     if request.parsed.has("topology") && kind != Kind::Streams {

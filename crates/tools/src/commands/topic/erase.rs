@@ -211,19 +211,16 @@ async fn topics(admin: &Admin, parsed: &Parsed, deleted: &[Deleted]) -> Outcome<
         }
         return Ok(names);
     }
-    let mut all = kinds::all(admin).await?;
-    all.retain(|name, _| !kinds::is_internal(name) && names.iter().any(|it| name.starts_with(it)));
+    // A view of another topic stays in the list, so that its refusal names the source.
+    let all = kinds::with_prefixes(admin, &names).await?;
     if let Some(unused) =
-        names.iter().find(|it| !all.keys().chain(deleted.clone()).any(|name| name.starts_with(*it)))
+        names.iter().find(|it| !all.iter().chain(deleted.clone()).any(|name| name.starts_with(*it)))
     {
         return Err(Failure::Message(format!(
             "No topic that this user may describe begins with {unused}."
         )));
     }
-    // A view of another topic stays in the list, so that its refusal names the source.
-    let shows_one =
-        |kind: &kinds::Kind| kind.view().0.is_some_and(|source| all.contains_key(source));
-    Ok(all.iter().filter(|(_, kind)| !shows_one(kind)).map(|(name, _)| name.clone()).collect())
+    Ok(all)
 }
 
 async fn withdraw(admin: &Admin, topic: &str, id: &str) -> Outcome {

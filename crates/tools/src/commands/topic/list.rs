@@ -7,7 +7,7 @@ use kalda_operations::kinds::is_internal;
 use kalda_operations::units::duration_ms;
 
 use super::usage::{PATIENCE, moment};
-use crate::commands::args::{flag, json, option};
+use crate::commands::args::{flag, json, number, option};
 use crate::commands::{Command, Request};
 use crate::failure::{Failure, Outcome};
 use crate::options::Format;
@@ -26,6 +26,8 @@ pub(super) fn command() -> Command {
             flag("internal", "Also list internal topics."),
             flag("deleted", "List the deleted topics that can be brought back instead.").conflicts_with_all(["internal", "unused"]),
             option("unused", "DURATION", "Only topics without a reader or a writer for so long, such as 7d."),
+            flag("by-prefix", "Sum up the size and the traffic by the names' first word, which ends at a dot, a hyphen or an underscore.").conflicts_with_all(["deleted", "unused"]),
+            number("words", "COUNT", "With --by-prefix: so many words instead of one.").requires("by-prefix"),
             json(),
         ])
 }
@@ -43,6 +45,9 @@ fn run(request: &Request) -> Outcome {
         Ok((admin.describe_all_topics().await?, Survey::take(&admin, None, PATIENCE).await?))
     })?;
     topics.retain(|topic| !is_internal(&topic.name) || request.parsed.has("internal"));
+    if request.parsed.has("by-prefix") {
+        return super::prefixes::print(request, &topics, &survey);
+    }
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     let (mut rows, mut doubtful, mut unknown) = (Vec::new(), Vec::new(), BTreeSet::new());
     for topic in &topics {

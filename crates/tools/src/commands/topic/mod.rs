@@ -16,6 +16,7 @@ mod journaled;
 mod line;
 mod list;
 mod placement;
+mod prefixes;
 mod redrive;
 mod replica;
 mod resend;
@@ -28,6 +29,7 @@ mod usage;
 
 use kalda_client::admin::TopicListing;
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
+use kalda_inspect::events::Query;
 use kalda_model::CollectTree as _;
 use kalda_operations::Named;
 use kalda_operations::records::Empty;
@@ -37,12 +39,14 @@ use kalda_operations::topics::{Create, Delete, Wanted};
 use super::args::{dry_run, flag, json, number, operand, operands, topic_id, yes};
 use super::request::unknown;
 use super::settings::{changes, config, unset};
-use super::{Command, Request};
+use super::{Command, Request, events};
 use crate::failure::{Failure, Outcome};
 use crate::options::Format;
+use crate::output::print_line;
 use crate::table::{cells, print_table};
 pub(crate) use redrive::send_back;
 pub(crate) use settings::VIEW_SOURCE;
+pub(super) use usage::moment;
 
 pub(super) fn command() -> Command {
     let partitions = || number("partitions", "COUNT", "The number of partitions.").short('p');
@@ -62,8 +66,9 @@ pub(super) fn command() -> Command {
             ]),
         list::command(),
         Command::of_cluster("describe", "Shows the partitions of a topic, and the settings that are not the default.", describe)
+            .notes("Its last refusals of clients, and changes of leaders and ISRs, follow on the standard error.")
             .example("topic describe orders --offsets")
-            .args([operand("TOPIC"), flag("offsets", "Show where each partition begins and ends instead."), json()]),
+            .args([operand("TOPIC"), flag("offsets", "Show where each partition begins and ends instead."), events::only().conflicts_with("offsets"), json()]),
         Command::of_cluster("alter", "Changes settings, or adds partitions. New partitions change where keys go.", alter)
             .needs("AlterConfigs on the topic, and Alter to add partitions")
             .example("topic alter orders -c retention.ms=30d")
@@ -129,6 +134,10 @@ fn describe(request: &Request) -> Outcome {
     if request.parsed.has("offsets") {
         return offsets(request);
     }
+    let query = Query::Topic(request.name().to_owned());
+    if request.parsed.has("events") {
+        return events::print_only(request, &query);
+    }
     request.connected(async |client| {
         let admin = client.admin();
         let topic = admin.describe_topic(&request.name().into(), i32::MAX).await?;
@@ -140,10 +149,11 @@ fn describe(request: &Request) -> Outcome {
     let table = request.connected(async |client| {
         Ok(kalda_moves::jobs::of_table(&client.admin(), request.name()).await)
     })?;
-    table.map_or(Ok(()), |job| {
-        let line = format!("\nIceberg table {}: {}", job.id, job.detail);
-        crate::report::print(Format::of(&request.parsed)?, &line, &serde_json::Value::Null)
-    })
+    if let Some(job) = table {
+        print_line(&format!("\nIceberg table {}: {}", job.id, job.detail))?;
+    }
+    events::add(request, &query);
+    Ok(())
 }
 
 fn offsets(request: &Request) -> Outcome {

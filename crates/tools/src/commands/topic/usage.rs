@@ -34,7 +34,7 @@ pub(super) fn command() -> Command {
 }
 
 /// A time to the second.
-pub(super) fn moment(ms: i64) -> String {
+pub(in crate::commands) fn moment(ms: i64) -> String {
     crate::report::time(ms - ms.rem_euclid(1000)).replace(".000Z", "Z")
 }
 

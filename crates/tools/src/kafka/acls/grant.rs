@@ -29,13 +29,13 @@ const GRAMMAR: Grammar = Grammar {
         (
             "prefix",
             Arg::Text("prefix"),
-            "REQUIRED, except for cluster-admin: The beginning of the names of topics, groups and transactional ids; * is every name.",
+            "REQUIRED, except for cluster-admin and viewer: The beginning of the names of topics, groups and transactional ids; * is every name.",
             Show::Yes,
         ),
         (
             "role",
             Arg::Text("role"),
-            "REQUIRED: reader (consume), writer (produce, also in transactions, and create topics), admin (everything on these names) or cluster-admin (also users, ACLs and brokers).",
+            "REQUIRED: viewer (see all but records), reader (consume), writer (produce, also in transactions, and create topics), admin (everything on these names) or cluster-admin (also users, ACLs and brokers).",
             Show::Yes,
         ),
         ("user", Arg::Text("name"), "REQUIRED: The user, such as bob.", Show::Yes),

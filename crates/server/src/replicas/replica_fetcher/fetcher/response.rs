@@ -1,8 +1,10 @@
 //! What a fetcher does with the leader's response: appends, truncations, and pauses after errors.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_extensions::events::{Event, Kind, Subject};
 use kalda_model::TopicId;
 use kalda_partitions::hosted::{FollowError, Followed};
 use kalda_protocol::ErrorCode;
@@ -141,6 +143,9 @@ impl Fetcher {
             .await;
         for Resolved { mismatch, followed } in resolved {
             let key = (mismatch.hosted.topic_id, mismatch.hosted.index);
+            if matches!(followed, Ok(Followed::Truncated)) {
+                self.on_truncated(&mismatch);
+            }
             match (mismatch.evidence, followed) {
                 (Evidence::Range(_), Ok(Followed::Done)) => {
                     self.pause(key, "the leader rejected an offset that is in its range")
@@ -148,6 +153,33 @@ impl Fetcher {
                 (_, followed) => self.on_followed(key, mismatch.asked, followed),
             }
         }
+    }
+
+    fn on_truncated(&self, Mismatch { hosted, asked, .. }: &Mismatch) {
+        let Ok(end) = hosted.with_log(|log, _| log.log_end_offset()) else { return };
+        let (node, leader, index) = (&self.replicas.node, self.slot.leader, hosted.index);
+        let replica = format!("partition {index}: the replica on broker {}", node.id);
+        let (text, remedy) = match end.cmp(&asked.offset) {
+            Ordering::Equal => return,
+            Ordering::Less => (
+                format!(
+                    "{replica} has dropped the offsets {end} to {}, because the new leader, broker {leader}, lacks them",
+                    asked.offset.0 - 1
+                ),
+                "No producer with acks=all got a confirmation for them, unless `kalda cluster losses` lists them.",
+            ),
+            Ordering::Greater => (
+                format!(
+                    "{replica} has deleted its log and goes on at offset {end}, because the retention of its leader, broker {leader}, has passed it"
+                ),
+                "",
+            ),
+        };
+        let subject = Subject::topic(&hosted.topic, hosted.topic_id);
+        node.note(
+            Event::new(Kind::LogTruncated, subject, &format!("{index}@{end}"), &text)
+                .advising(remedy),
+        );
     }
 
     fn on_followed(

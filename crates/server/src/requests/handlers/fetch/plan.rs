@@ -3,6 +3,7 @@
 use std::slice;
 use std::sync::Arc;
 
+use kalda_extensions::events::{Event, Kind, OVERTAKEN_REMEDY, Subject};
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::MonotonicMs;
 use kalda_partitions::hosted::{
@@ -180,6 +181,10 @@ impl Read<'_> {
             (Err(ErrorCode::OffsetOutOfRange), Some(hosted)) if filtered.is_some() => {
                 self.read_from_start(hosted, want, reading, limits)
             }
+            (Err(error @ ErrorCode::OffsetOutOfRange), Some(hosted)) => {
+                self.on_out_of_range(hosted, want.fetch_offset);
+                Err(error)
+            }
             (read, _) => read,
         };
         let (error, records) = match read {
@@ -187,6 +192,22 @@ impl Read<'_> {
             Err(error) => (error, FetchedRecords::default()),
         };
         Fetched { topic: want.topic.clone(), partition: want.partition, error, records, hosted }
+    }
+
+    /// Notes that a consumer wants deleted records. The request does not name its group.
+    #[cold]
+    fn on_out_of_range(&self, hosted: &HostedPartition, offset: i64) {
+        let start = hosted.with_log(|log, _| log.log_start_offset().0).unwrap_or(0);
+        if !matches!(self.who, Who::Consumer { .. }) || !(0..start).contains(&offset) {
+            return;
+        }
+        let text = format!(
+            "has asked for offset {offset} of partition {}, whose records before {start} are deleted",
+            hosted.index
+        );
+        let subject = Subject::topic(&hosted.topic, hosted.topic_id);
+        let event = Event::new(Kind::Overtaken, subject, ErrorCode::OffsetOutOfRange.name(), &text);
+        self.broker.node.note(event.by(self.access.caller.actor()).advising(OVERTAKEN_REMEDY));
     }
 
     /// Many clients commit only after a record that they get, so retention passes the offset of a view with

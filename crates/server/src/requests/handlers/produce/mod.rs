@@ -10,6 +10,7 @@
 
 mod alias;
 mod eviction;
+mod explain;
 mod handover;
 mod schema_ids;
 mod trace_parent;
@@ -274,7 +275,7 @@ impl Producing<'_> {
                 };
                 match &appended {
                     Ok(_) => written += partition.records.map_or(0, <[u8]>::len),
-                    Err(refused) => self.on_refused(&image, &topic, &partition, refused.error),
+                    Err(refused) => self.on_refused(&image, &topic, &partition, refused),
                 }
                 let response = match appended {
                     Ok(response) => response,
@@ -407,10 +408,13 @@ impl Producing<'_> {
         image: &Image,
         topic: &ProduceTopicView<'_>,
         partition: &ProducePartitionView<'_>,
-        error: ErrorCode,
+        refused: &AppendRefused,
     ) {
+        let (version, index, error) = (self.admitted.version, partition.index, refused.error);
         self.admitted.on_error(error.code());
-        let (version, index) = (self.admitted.version, partition.index);
+        if let Ok(named) = known(version, image, topic) {
+            explain::note(self.broker, &self.admitted.caller, (named, index), refused);
+        }
         if let Ok(batch) = BatchHeader::peek(partition.records.unwrap_or_default())
             && let Ok(named) = known(version, image, topic)
             && let Ok(hosted) = find(self.broker, version, image, topic, index)

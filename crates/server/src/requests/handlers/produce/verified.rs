@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use kalda_coordinator::TopicPartitions;
 use kalda_metadata::Image;
@@ -64,6 +65,11 @@ impl Verified {
         if !pending.iter().all(|partition| is_same(&partition)) {
             verified.refusal = Some(ErrorCode::InvalidProducerIdMapping);
             return verified;
+        }
+        // Each transaction passes here, so the node learns a producer only once.
+        let mark = producer.id.0.wrapping_add(1);
+        if cx.caller.row.producer.swap(mark, Ordering::Relaxed) != mark {
+            cx.broker.node.introduce_producer(producer.id, cx.caller.actor());
         }
         let client = client(cx.version);
         let mut partitions = TopicPartitions::new();
