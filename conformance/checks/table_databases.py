@@ -8,12 +8,13 @@ import random
 import signal
 import socket
 from collections.abc import Callable, Iterator
+from typing import Any
 
 from fixtures import cluster
 from fixtures.broker import free_ports
 from fixtures.cache import Cache
 from fixtures.check import Full, expect
-from fixtures.databases import LARGE, TEXTS, VECTOR, Column, Database, mongodb, mysql, postgresql
+from fixtures.databases import LARGE, TEXTS, Column, Database, mongodb, mysql, postgresql
 from fixtures.object_stores import serving
 
 from .backups import Scene, call, servers, until
@@ -45,10 +46,11 @@ KEYS = 120
 
 
 @contextlib.contextmanager
-def connect(lake: Lake, artifact: str, connector: str) -> Iterator[None]:
+def connect(lake: Lake, artifact: str, connector: str, name: str = "connect") -> Iterator[None]:
+    """A worker with another name has no offsets, and so takes a new snapshot."""
     (port,), scene = free_ports(1), lake.scene
     artifacts = ["org.apache.kafka:connect-runtime:4.4.0", f"io.debezium:debezium-connector-{artifact}:3.8.0.Final"]
-    jars, folder = scene.cache.jars(f"debezium-{artifact}", artifacts), scene.folder("connect")
+    jars, folder = scene.cache.jars(f"debezium-{artifact}", artifacts), scene.folder(name)
     (folder / "worker").write_text(WORKER.format(servers=servers(lake.nodes), port=port))
     (folder / "shop.properties").write_text(f"name=shop\ntopic.prefix=shop\n{connector}")
     command = [*java(jars), "org.apache.kafka.connect.cli.ConnectStandalone", "worker", "shop.properties"]
@@ -59,6 +61,16 @@ def connect(lake: Lake, artifact: str, connector: str) -> Iterator[None]:
 def create_topic(lake: Lake) -> None:
     settings = ("mode=schema", "rows=latest", "envelope=debezium", "commit.ms=100")
     lake.configure("create", TOPIC, *(f"iceberg.{setting}" for setting in settings), partitions=3)
+
+
+def compare(lake: Lake, topic: str, export: str, *options: str) -> dict[str, Any]:
+    """What `kalda table compare` reports."""
+    command = [lake.scene.binary, "table", "compare", topic, "-", "--json", *options, "-b", servers(lake.nodes)]
+    done = call(command, export, check=False)
+    expect(done.stdout, done.stderr)
+    verdict: dict[str, Any] = json.loads(done.stdout)
+    expect(done.returncode == bool(verdict["counts"]), f"the exit code is {done.returncode}")
+    return verdict
 
 
 class Load:
@@ -128,6 +140,8 @@ class Load:
         expect(found.keys() == expected.keys(), f"the rows differ: { {key for key, _ in found.keys() ^ expected.keys()} }")
         wrong = {f"{at[1]}: {found[at]!r:.60} for {cell!r:.60}" for at, cell in expected.items() if found[at] != cell}
         expect(not wrong, "\n".join(sorted(wrong)))
+        verdict = compare(self.lake, TOPIC, database.run(database.export("orders", list(columns))), *database.export_options)
+        expect(not verdict["counts"] and verdict["equal"] * len(columns) == len(expected), json.dumps(verdict)[:3000])
 
 
 @contextlib.contextmanager
@@ -202,7 +216,6 @@ LOSSY = {
     "replace.null.with.default": ("", "", "replace.null.with.default=false"),
     "schemas.enable": (f"{MANUAL}value.converter.schemas.enable=false", "", "schemas.enable=true"),
     "a large text": (MANUAL, UNCHANGED.format("note, vector", f"{LARGE}, '{{1}}'"), "placeholder.*REPLICA IDENTITY FULL"),
-    "a large array": (MANUAL, UNCHANGED.format("vector", VECTOR), "vector is null.*REPLICA IDENTITY FULL"),
     "a renamed column": (MANUAL, "ALTER TABLE orders RENAME small TO little;", "renamed the column small to little"),
 }
 CHECKS = {

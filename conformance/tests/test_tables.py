@@ -3,11 +3,12 @@ from collections.abc import Callable
 
 import pytest
 
-from checks import table_catalogs, table_databases, table_rows, table_sources, tables
+from checks import table_alterations, table_catalogs, table_databases, table_rows, table_sources, tables
 from checks.backups import Scene
 from plugins.cases import titled
 
 CHECKS = tables.CHECKS | table_sources.CHECKS | table_databases.CHECKS | table_rows.CHECKS | table_catalogs.CHECKS
+CHECKS |= table_alterations.CHECKS
 
 
 @pytest.mark.parametrize("check", titled(CHECKS))

@@ -228,6 +228,7 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
         "List recent rebalances, refusals and changes of leaders, with their causes",
     ),
     (Tool::Own("changes"), "changes", &[], "List who changed what and when, and how to undo it"),
+    (Tool::Own("table"), "table", &[], "Compare an Iceberg table with its database, or rebuild it"),
     (Tool::Own("store"), "store", &[], "Check the object store, or recover topics from it"),
     (
         Tool::Own("diskless"),

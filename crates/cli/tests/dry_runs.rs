@@ -43,6 +43,7 @@ schema undelete gone-value
 schema infer t --register
 schema copy http://$R
 store recover
+table rebuild t
 topic create new
 topic alter t -p 3 -c retention.ms=1
 topic empty t
@@ -57,8 +58,8 @@ user create alice --role reader --prefix t
 user alter bob --role writer --prefix t
 user delete bob";
 
-/// These need more brokers or an object store, so this cluster refuses them.
-const REFUSED: [&str; 2] = ["broker decommission", "store recover"];
+/// These need more brokers, an object store or a table, so this cluster refuses them.
+const REFUSED: [&str; 3] = ["broker decommission", "store recover", "table rebuild"];
 
 /// The actions of Kafka's tools that would ignore the option.
 const OF_KAFKA: [&str; 7] = [

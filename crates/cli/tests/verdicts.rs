@@ -130,6 +130,12 @@ fn cases() -> Vec<Case> {
             "alter",
             json!({ "owner": { "broker": "" }, "values": { "log.retention.ms": "30" } }),
         ),
+        case(
+            "refused",
+            "table rebuild t --finish",
+            "rebuildTable",
+            json!({ "topic": topic("t"), "step": "finish" }),
+        ),
         case("destructive", "topic empty t", "empty", json!({ "topic": topic("t") })),
         case("refused", "topic empty safe", "empty", json!({ "topic": topic("safe") })),
         case(

@@ -1,6 +1,6 @@
 //! Checks that a topic may be written to a table.
 
-use kalda_extensions::tables::{ENVELOPE, MODE, Mode, Name, ROWS, TABLE};
+use kalda_extensions::tables::{ENVELOPE, MODE, Mode, Name, REBUILD, ROWS, Rebuild, TABLE};
 use kalda_filter::Filter;
 use kalda_metadata::{ConfigMap, VIEW_FILTER};
 
@@ -24,6 +24,9 @@ impl Controller<'_> {
             && new.get(MODE).and_then(|it| Mode::parse(it)).is_some_and(|it| it != Mode::Schema)
         {
             return refuse(format!("{ENVELOPE} needs {MODE}=schema."));
+        }
+        if new.get(REBUILD).is_some_and(|it| Rebuild::parse(it).is_none()) {
+            return refuse(format!("Set {REBUILD} with `kalda table rebuild {topic}`."));
         }
         let filter = new.get(VIEW_FILTER).and_then(|it| Filter::parse(it).ok());
         if new.get(ROWS).is_some_and(|it| it.trim() == "latest")

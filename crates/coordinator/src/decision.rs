@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use kalda_extensions::events::Actor;
+use kalda_extensions::events::Event;
 use kalda_metadata::Image;
 use kalda_model::{MonotonicMs, Offset, ProducerEpoch, ProducerId, WallMs};
 
@@ -46,6 +47,8 @@ pub struct Decision {
     pub after: Option<Offset>,
     /// Why groups rebalance. The shard takes these before it returns the decision.
     pub(crate) causes: Vec<Cause>,
+    /// Why members that waited are refused. The shard takes these too.
+    pub(crate) refusals: Vec<Event>,
 }
 
 /// The outcome of a transaction. The server writes a marker to each partition, and retries until

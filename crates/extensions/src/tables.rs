@@ -18,9 +18,14 @@ pub const ROW_RETENTION_MS: &str = "iceberg.retention.ms";
 pub const ROWS: &str = "iceberg.rows";
 /// What lies around the fields of a row in a value.
 pub const ENVELOPE: &str = "iceberg.envelope";
+/// The latest [`Rebuild`] that an operator has asked for.
+pub const REBUILD: &str = "iceberg.rebuild";
 /// The URLs of the tables that brokers have begun for a topic and its views. A store or a catalog that lacks such a
 /// table must not look like one that has never had it.
 pub const LOCATIONS: &str = "iceberg.locations";
+
+/// With the name of a topic behind it, the call that returns the current version of that topic's table.
+pub const VERSION_QUERY: &str = "table-version ";
 
 /// How far a table may fall behind its next commit. Then its job fails.
 pub const BEHIND_MS_MAX: i64 = 900_000;
@@ -96,6 +101,38 @@ pub struct Settings {
     pub rows: Rows,
     /// [`ENVELOPE`].
     pub envelope: Envelope,
+    /// [`REBUILD`].
+    pub rebuild: Option<Rebuild>,
+}
+
+/// The wish to replace all rows of a table with those of the records from some offsets on.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Rebuild {
+    /// The time of the wish. A table follows only a later one than its last, so an old copy of the settings does no harm.
+    pub id: i64,
+    /// The first offset of each partition.
+    pub offsets: Vec<i64>,
+    /// Whether the topic has all rows, so that the table need not wait for the end of a snapshot.
+    pub is_whole: bool,
+}
+
+impl Rebuild {
+    /// Reads `ID:OFFSET,OFFSET`, which `:whole` may follow.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let rest = text.strip_suffix(":whole");
+        let (id, offsets) = rest.unwrap_or(text).split_once(':')?;
+        let offsets =
+            offsets.split(',').map(|offset| offset.parse().ok()).collect::<Option<_>>()?;
+        Some(Self { id: id.parse().ok()?, offsets, is_whole: rest.is_some() })
+    }
+}
+
+impl fmt::Display for Rebuild {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let offsets = Vec::from_iter(self.offsets.iter().map(i64::to_string)).join(",");
+        write!(out, "{}:{offsets}{}", self.id, if self.is_whole { ":whole" } else { "" })
+    }
 }
 
 impl Mode {
@@ -171,6 +208,7 @@ impl Settings {
                 "debezium" => Envelope::Debezium,
                 _ => Envelope::None,
             },
+            rebuild: value(REBUILD).and_then(|text| Rebuild::parse(&text)),
         })
     }
 }

@@ -9,36 +9,31 @@ use kalda_client::admin::TopicRef;
 use kalda_client::{Client, ClientBuilder};
 use kalda_extensions::tables::{self, Settings};
 use kalda_inspect::schemas::Schemas;
-use kalda_model::{CollectTree as _, Tree as _};
 use parking_lot::Mutex;
-use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::alterations::{SHAPES, Shapes};
-use crate::catalog::directory;
 use crate::commit::Change;
-use crate::convert::{Converter, Own};
+use crate::convert::Converter;
+use crate::creation::create;
 use crate::deletes::Deletes;
-use crate::grace::Grace;
 use crate::index::{Index, Scratch};
 use crate::late::{FORGOTTEN, Forgotten, Late};
 use crate::manifests::DataFile;
 use crate::metadata::{ORIGINS, Update};
+use crate::reached::{EXPIRY_MS_MAX, OpenTransaction, Reached};
 use crate::reading::{self, Logs, Reading};
-use crate::schema::Schema;
-use crate::state::{self, BadRows, DIVERGED, Offsets, Position, Positions};
+use crate::source::Source;
+use crate::state::{self, BadRows, DIVERGED, Position, Positions};
 use crate::unread::Unread;
-use crate::upkeep::{SNAPSHOTS_MAX, UNLOCKED_BYTES_MAX};
-use crate::warehouse::{Table, missing};
-use crate::{Error, Listed, Result, Retention, Warehouse, compaction, damaged, pause};
+use crate::upkeep::UNLOCKED_BYTES_MAX;
+use crate::warehouse::Table;
+use crate::{Error, Result, Retention, Warehouse, compaction};
 
 /// A turn commits after this time, so that a long backlog does not stop the other tables.
 const TURN_MAX: Duration = Duration::from_secs(10);
 /// The wait for other tables counts towards that time, but leaves this much for reading.
 const READING_MIN: Duration = Duration::from_secs(2);
-/// The longest time between two looks for snapshots and files to remove.
-const EXPIRY_MS_MAX: i64 = 3_600_000;
 /// The time between two steps of the check for changed bytes.
 const SCRUB_MS: i64 = 3_600_000;
 
@@ -100,41 +95,6 @@ impl std::fmt::Debug for Writer {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         out.debug_struct("Writer").finish_non_exhaustive()
     }
-}
-
-/// Where the last turn has left a table.
-#[derive(Clone, Debug, Default)]
-struct Reached {
-    /// `None` before the first good turn.
-    next: Option<Offsets>,
-    /// The partitions that had records beyond their last stable offset.
-    unstable: BTreeMap<i32, OpenTransaction>,
-    bad_rows: BadRows,
-    /// When old snapshots were last removed, if the last turn has succeeded.
-    expired_ms: Option<i64>,
-    grace: Grace,
-    /// Whether the removal of old rows has more to do.
-    has_old_rows: bool,
-    /// The same for the rewriting of files with deleted rows.
-    has_deleted_rows: bool,
-    /// When the retention of an earlier topic's table is due.
-    retention_due_ms: i64,
-    /// When files were last compared with their checksums, and the last of them.
-    scrubbed_ms: Option<i64>,
-    scrubbed: String,
-}
-
-/// What a table waits behind.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct OpenTransaction {
-    /// The index of the partition.
-    pub partition: i32,
-    /// Its first offset there.
-    pub offset: i64,
-    /// The time of the first turn that has stopped there.
-    pub first_ms: i64,
-    /// The time of the last one.
-    pub last_ms: i64,
 }
 
 /// What a turn has read.
@@ -209,6 +169,12 @@ impl Writer {
         self.reached(wish).bad_rows
     }
 
+    /// Whether readers still saw the rows from before a rebuild after the last turn.
+    #[must_use]
+    pub fn is_rebuilding(&self, wish: &Wish) -> bool {
+        self.reached(wish).is_rebuilding
+    }
+
     /// Whether the last turn has left rows that are due for removal.
     #[must_use]
     pub fn has_old_rows(&self, wish: &Wish) -> bool {
@@ -253,18 +219,19 @@ impl Writer {
         let outcome = self.work(&mut table, wish, partitions, reached, &mut index).await;
         let cached = (index, std::mem::take(&mut table.deletes));
         self.cached.lock().insert(wish.topic_id.clone(), cached);
+        reached.is_rebuilding = table.version.metadata.is_staged;
         reached.bad_rows =
             state::positions(&table, wish).map(|it| BadRows::of(&table, &it)).unwrap_or_default();
         match outcome {
             Err(Error::Diverged(why)) if table.property(DIVERGED).is_some() => {
-                state::begin_anew(why)
+                wish.on_divergence(&why)
             }
             Err(Error::Diverged(why)) => {
                 let properties = [(DIVERGED.to_owned(), why.clone())].into();
                 // The offsets may have been those of a later topic of this name.
                 self.partitions(wish).await?;
                 table.commit(Change::default(), Update { properties, ..Update::default() }).await?;
-                state::begin_anew(why)
+                wish.on_divergence(&why)
             }
             Err(error) => Err(table.explain(error).await),
             progress => progress,
@@ -279,13 +246,15 @@ impl Writer {
         reached: &mut Reached,
         index: &mut Index,
     ) -> Result<Progress> {
-        let (positions, is_first) = (state::positions(table, wish)?, reached.expired_ms.is_none());
+        state::positions(table, wish)?;
         table.warehouse.mend(&table.name, &table.version).await?;
+        Box::pin(table.follow_rebuild(&self.client, wish, partitions)).await?;
+        let (positions, is_first) = (state::positions(table, wish)?, reached.expired_ms.is_none());
         if is_first {
             table.remember_folder(&wish.source).await?;
         }
         table.note_retention(Retention::of(&wish.settings)).await?;
-        table.check_rollback(wish.settings.errors).await?;
+        table.check_rollback(wish).await?;
         let now_ms = table.warehouse.now_ms();
         let mut is_due = reached.is_expiry_due(table, &wish.settings, now_ms);
         // Old rows also leave a table that is paused.
@@ -311,6 +280,9 @@ impl Writer {
             reading::check_is_same(&self.client, &logs, &positions).await?;
         }
         let (progress, stop) = self.append(table, wish, &logs, positions, index).await?;
+        if progress.lag == 0 && stop.is_none() {
+            Box::pin(table.finish_rebuild(wish)).await?;
+        }
         if progress.rows > 0 || is_first {
             table.merge(&self.memory).await?;
         }
@@ -358,9 +330,8 @@ impl Writer {
         let is_latest = wish.settings.rows == tables::Rows::Latest;
         let (end, lag) = (Instant::now() + TURN_MAX, reading::lags(logs, &before).values().sum());
         let has_changes = is_latest && lag > 0;
-        let (shapes, bad_rows) = (json_of::<Shapes>(table, SHAPES)?, BadRows::of(table, &before));
-        let mut converter =
-            Converter::new(wish, &self.registry, schema.clone(), bad_rows, shapes.clone())?;
+        let (source, bad_rows) = (Source::of(table, wish)?, BadRows::of(table, &before));
+        let mut converter = Converter::new(wish, &self.registry, schema.clone(), bad_rows, source)?;
         if has_changes {
             check_shows_updates(wish)?;
             converter.load_key_defaults().await?;
@@ -372,13 +343,16 @@ impl Writer {
         if has_changes && !index.fill(table, &self.scratch, end).await? {
             return Ok((Progress { rows: 0, lag }, None));
         }
-        let forgotten: Forgotten = json_of(table, FORGOTTEN)?;
+        if has_changes {
+            converter.source.learn_key(table, index).await?;
+        }
+        let forgotten: Forgotten = table.json(FORGOTTEN)?;
         converter.late = Late::new(forgotten.clone());
         let mut rows = Rows { positions: before.clone(), ..Rows::default() };
         let reading = Reading::after(&self.client, wish, logs, &mut rows.positions)?;
         let mut owed = state::owed(table, logs, &before);
         compaction::check(&self.client, wish, &owed).await?;
-        let stop = rows.read(reading, &mut converter, table, end).await?;
+        let stop = rows.read(reading, &mut converter, (table, index), end).await?;
         if let Some(lost @ Error::Diverged(_)) = stop {
             return Err(lost);
         }
@@ -391,11 +365,14 @@ impl Writer {
         let bytes: usize = converter.finished.iter().map(|it| it.content.len()).sum();
         let held = (is_latest || bytes as u64 > UNLOCKED_BYTES_MAX).then_some(held);
         rows.store(&mut converter, table).await?;
-        if rows.files.iter().map(|it| it.record_count).sum::<u64>() != rows.count {
+        if rows.files.iter().map(|it| it.record_count).sum::<u64>() + converter.skipped
+            != rows.count
+        {
             return Err(stop.unwrap_or(Error::Paused("a data file lacks rows".to_owned())));
         }
         let lag = reading::lags(logs, &rows.positions).values().sum();
         let progress = Progress { rows: rows.count, lag };
+        let mut properties = converter.source.end_turn(table, index)?;
         let change = match has_changes && rows.positions != before {
             true => {
                 let unread =
@@ -406,17 +383,16 @@ impl Writer {
             false => Change { added: rows.files, ..Change::default() },
         };
         drop(held);
-        let removed_property = table.property(DIVERGED).map(|_| DIVERGED);
-        if rows.positions != before || converter.schema != schema || removed_property.is_some() {
+        let removed_properties = Vec::from_iter(table.property(DIVERGED).map(|_| DIVERGED));
+        if rows.positions != before || converter.schema != schema || !removed_properties.is_empty()
+        {
             self.partitions(wish).await?;
-            let mut properties = state::with(wish, &rows.positions);
+            properties.extend(state::with(wish, &rows.positions));
+            properties.extend(table.rebuild_after(&converter.source)?);
             if rows.count > 0 {
                 properties.extend(table.as_last_append());
                 properties
                     .insert(state::BAD_ROWS.to_owned(), json!(converter.bad_rows).to_string());
-            }
-            if converter.shapes != shapes {
-                properties.insert(SHAPES.to_owned(), json!(converter.shapes).to_string());
             }
             if converter.late.forgotten != forgotten {
                 properties
@@ -429,54 +405,11 @@ impl Writer {
             table
                 .commit(
                     change,
-                    Update { schema, properties, removed_property, ..Update::default() },
+                    Update { schema, properties, removed_properties, ..Update::default() },
                 )
                 .await?;
         }
         Ok((progress, stop))
-    }
-}
-
-impl Reached {
-    fn is_expiry_due(&self, table: &Table<'_>, settings: &Settings, now_ms: i64) -> bool {
-        let is_crowded = table.may_delete()
-            && table.version.metadata.snapshots.len() > SNAPSHOTS_MAX + SNAPSHOTS_MAX / 10;
-        let pause_ms = settings
-            .row_retention_ms
-            .unwrap_or(i64::MAX)
-            .min(settings.retention_ms)
-            .clamp(1, EXPIRY_MS_MAX);
-        // Tables that began together must not all be due in the same minute.
-        let shift_ms = kalda_records::erase::key_hash(settings.name.to_string().as_bytes());
-        let period = |ms: i64| (ms + i64::from(shift_ms)) / pause_ms;
-        is_crowded || self.expired_ms.is_none_or(|it| period(it) < period(now_ms))
-    }
-
-    async fn expire(
-        &mut self,
-        table: &mut Table<'_>,
-        settings: &Settings,
-        now_ms: i64,
-    ) -> Result<()> {
-        // Manifests have the bounds of removed rows, whose bytes must go with their snapshots.
-        self.grace.covers_own_expiry = settings.row_retention_ms.is_none();
-        table.expire(now_ms.saturating_sub(settings.retention_ms), &mut self.grace).await?;
-        // The first cleanup grants none, or manifests would pile up while writers change often. With half of the time
-        // between two cleanups, each deletes what the previous one has found.
-        self.grace.period_ms = settings.retention_ms.min(EXPIRY_MS_MAX) / 2;
-        self.expired_ms = Some(now_ms);
-        Ok(())
-    }
-
-    fn on_turn(&mut self, positions: &Positions, unstable: Offsets, now_ms: i64) {
-        self.next =
-            Some(positions.iter().map(|(index, at)| (*index, at.next.unwrap_or(0))).collect_tree());
-        let open = |(partition, offset): (i32, i64)| {
-            let known = self.unstable.get(&partition).filter(|known| known.offset == offset);
-            let first_ms = known.map_or(now_ms, |known| known.first_ms);
-            (partition, OpenTransaction { partition, offset, first_ms, last_ms: now_ms })
-        };
-        self.unstable = unstable.into_iter().map(open).collect_tree();
     }
 }
 
@@ -486,7 +419,7 @@ impl Rows {
         &mut self,
         mut reading: Reading,
         converter: &mut Converter<'_>,
-        table: &Table<'_>,
+        (table, index): (&Table<'_>, &Index),
         end: Instant,
     ) -> Result<Option<Error>> {
         let end = end.max(Instant::now() + READING_MIN);
@@ -499,7 +432,7 @@ impl Rows {
             for record in &records {
                 let position = self.positions.entry(record.partition.partition).or_default();
                 reading::check_follows(record, position)?;
-                if let Err(stop) = converter.add(record).await {
+                if let Err(stop) = converter.add(record, index.of(table)).await {
                     return Ok(Some(stop));
                 }
                 self.count += 1;
@@ -527,53 +460,10 @@ impl Rows {
     }
 }
 
-/// The value of a property with JSON.
-fn json_of<T: DeserializeOwned + Default>(table: &Table<'_>, property: &str) -> Result<T> {
-    table
-        .property(property)
-        .map_or_else(|| Ok(T::default()), serde_json::from_str)
-        .map_err(damaged(property))
-}
-
-async fn create<'a>(
-    client: &Client,
-    warehouse: &'a Warehouse,
-    wish: &Wish,
-    logs: &Logs,
-) -> Result<Table<'a>> {
-    let name = wish.settings.name.clone();
-
-    let end = format!("/{}", directory(&name));
-    if let Some(location) = wish.locations.iter().find(|it| it.ends_with(&end)) {
-        return Err(missing(location, &wish.source));
-    }
-    tracing::info!(
-        "there is no table {name}; it begins with the records that {} has now",
-        wish.topic
-    );
-    let listed =
-        Listed { name: name.clone(), topic: wish.topic.clone(), source: wish.source.clone() };
-    warehouse.mark(&listed).await?;
-    warehouse.check_is_exclusive(&listed).await?;
-    let own = Own::of(wish);
-    let (schema, _) = Schema::default().with(own.fields()).map_err(Error::Paused)?;
-    let ends = Offsets::of(logs.iter().map(|(at, log)| (at.partition, log.end)));
-    let mut properties = state::of_new(wish, &ends);
-    if wish.settings.rows == tables::Rows::Latest {
-        let mut compacted = Offsets::of(ends.keys().map(|it| (*it, 0)));
-        compacted.extend(compaction::ends(client, &wish.source, &ends).await?);
-        properties.insert(state::FIRST_COMPACTED.to_owned(), json!(compacted).to_string());
-    }
-    let base = warehouse.hadoop_url.as_deref();
-    let location = warehouse.url_like(base.unwrap_or_default(), &directory(&name));
-    let version = warehouse.create(&name, location, &schema, properties).await?;
-    Ok(warehouse.table(name, version))
-}
-
 /// The controller refuses such a view, but 0.1.1 has accepted terms about headers.
 fn check_shows_updates(wish: &Wish) -> Result<()> {
     if wish.hides_updates {
-        return pause(format!(
+        return crate::pause(format!(
             "the view hides the records that delete or change a key. Add else=tombstone to its view.filter, and set {} to a new name",
             tables::TABLE
         ));

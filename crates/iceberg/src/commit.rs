@@ -99,7 +99,9 @@ impl Table<'_> {
     }
 
     pub(crate) async fn update(&mut self, update: &Update) -> Result<()> {
+        let is_staged = self.version.metadata.is_staged && !update.ends_stage;
         self.version = self.warehouse.commit(&self.name, &self.version, update).await?;
+        self.version.metadata.is_staged = is_staged;
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::admin::TopicRef;
 use kalda_client::{BrokerId, Client};
-use kalda_extensions::tables::{ERRORS, Errors};
+use kalda_extensions::tables::Errors;
 use kalda_inspect::calls::{ask, questions};
 
 use crate::state::Offsets;
@@ -25,7 +25,7 @@ pub(crate) async fn check(client: &Client, wish: &Wish, needed: &Offsets) -> Res
             wish.source
         );
         if wish.settings.errors != Errors::Continue {
-            return pause(format!("{lack}. Set {ERRORS}=continue to go on with what is left"));
+            return pause(format!("{lack}. {}", wish.remedy("to go on with what is left")));
         }
         tracing::warn!("the table {}: {lack}", wish.settings.name);
     }

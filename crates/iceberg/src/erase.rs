@@ -10,7 +10,6 @@ use kalda_model::CollectTree as _;
 use crate::commit::Change;
 use crate::files::Row;
 use crate::grace::Grace;
-use crate::manifests::Manifest;
 use crate::metadata::Update;
 use crate::state::{self, SOURCE_ID};
 use crate::upkeep::{Left, STEP_BYTES};
@@ -82,15 +81,30 @@ impl Erasure {
     }
 
     async fn step_in(&mut self, table: &mut Table<'_>) -> Result<bool> {
-        let is_earlier = table.property(SOURCE_ID) != Some(&self.source_ids[0])
-            || table.property(state::DIVERGED).is_some();
-        if is_earlier && self.order.target == ErasureTarget::Offset {
+        if self.is_earlier(table)? && self.order.target == ErasureTarget::Offset {
             let text =
                 "has an earlier topic or state, whose offsets differ. Erase by key to reach it";
             self.unreached.push(format!("the table {} {text}", table.name));
             return Ok(true);
         }
-        let (manifests, mut read) = (table.read_deletes().await?, 0);
+        let of_rebuild = table.on_other_branch(async |other| self.remove_rows(other).await).await?;
+        if of_rebuild == Some(false) || !self.remove_rows(table).await? {
+            return Ok(false);
+        }
+        table.on_other_branch(async |other| seal(other).await).await?;
+        seal(table).await?;
+        self.finish(table).await.map(|()| true)
+    }
+
+    /// Whether the offsets of its rows may be those of other records.
+    fn is_earlier(&self, table: &Table<'_>) -> Result<bool> {
+        Ok(table.property(SOURCE_ID) != Some(&self.source_ids[0]) || table.has_diverged()?)
+    }
+
+    /// Rewrites some files of the current snapshot. Returns whether none has the rows anymore.
+    async fn remove_rows(&mut self, table: &mut Table<'_>) -> Result<bool> {
+        let (manifests, is_earlier, mut read) =
+            (table.read_deletes().await?, self.is_earlier(table)?, 0);
         let is_hit = |_, Row { place, key, .. }: Row<'_>| {
             let is_ordered = |key: Option<&[u8]>| match place.filter(|_| !is_earlier) {
                 Some((partition, offset)) => self.order.covers(partition, offset, key),
@@ -124,22 +138,11 @@ impl Erasure {
                 return Ok(false);
             }
         }
-        if read >= STEP_BYTES {
-            return Ok(false);
-        }
-        self.finish(table, manifests).await.map(|()| true)
+        Ok(read < STEP_BYTES)
     }
 
     /// No current file has the rows anymore.
-    async fn finish(&mut self, table: &mut Table<'_>, manifests: Vec<Manifest>) -> Result<()> {
-        // This ends a writer that has read the records earlier, and drops the bounds of the removed files.
-        let spec = table.version.metadata.own_spec()?;
-        let stale = manifests.into_iter().filter(|it| {
-            (it.content, it.partition_spec_id) == (0, spec) && it.deleted_files_count > 0
-        });
-        let removed = stale.map(|it| it.manifest_path).collect_tree();
-        let update = Update { properties: table.lasting_rollback(), ..Update::default() };
-        table.commit(Change { removed, ..Change::default() }, update).await?;
+    async fn finish(&mut self, table: &mut Table<'_>) -> Result<()> {
         let count = state::erased(table, self.order.id);
         // Streaming readers need the earlier snapshots. Those of a table that has only grown lack the rows too.
         let is_clean = count == 0 && table.version.metadata.has_only_grown();
@@ -161,6 +164,18 @@ impl Erasure {
         });
         Ok(())
     }
+}
+
+/// Ends a writer that has read the erased records earlier, and drops the bounds of the removed files.
+async fn seal(table: &mut Table<'_>) -> Result<()> {
+    let spec = table.version.metadata.own_spec()?;
+    let stale =
+        table.manifests().await?.into_iter().filter(|it| {
+            (it.content, it.partition_spec_id) == (0, spec) && it.deleted_files_count > 0
+        });
+    let removed = stale.map(|it| it.manifest_path).collect_tree();
+    let update = Update { properties: table.lasting_rollback(), ..Update::default() };
+    table.commit(Change { removed, ..Change::default() }, update).await
 }
 
 impl Warehouse {

@@ -39,28 +39,37 @@ pub(crate) struct Keys {
     bytes: usize,
 }
 
+/// What decides which of two records of a key is the newer one.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) struct Age {
+    /// The index has -1 for the offset, because the table has only records before those of a turn.
+    pub(crate) place: (i32, i64),
+    pub(crate) timestamp: Option<i64>,
+    pub(crate) position: Option<i64>,
+    pub(crate) is_tombstone: bool,
+}
+
 #[derive(Clone, Copy)]
 struct Newest {
-    place: (i32, i64),
-    timestamp: Option<i64>,
+    /// `None` if the records of the turn leave the key as it was.
+    age: Option<Age>,
     /// Whether the table has a newer row of the key, from another partition.
     is_outdated: bool,
 }
 
-impl Newest {
-    fn of(row: Row<'_>) -> Self {
-        Self::at(row.place.unwrap_or((-1, -1)), row.timestamp)
-    }
-
-    fn at(place: (i32, i64), timestamp: Option<i64>) -> Self {
-        Self { place, timestamp, is_outdated: false }
+impl Age {
+    pub(crate) fn of(row: Row<'_>) -> Self {
+        let Row { timestamp, position, is_tombstone, .. } = row;
+        Self { place: row.place.unwrap_or((-1, -1)), timestamp, position, is_tombstone }
     }
 
     /// A key moves to another partition when the topic grows, or when the key gets another schema.
-    fn follows(self, other: Self) -> bool {
-        match self.place.0 == other.place.0 {
-            true => self.place > other.place,
-            false => (self.timestamp, self.place) > (other.timestamp, other.place),
+    fn follows(self, other: Option<Self>) -> bool {
+        let Some(other) = other else { return true };
+        match self.position.zip(other.position) {
+            _ if self.place.0 == other.place.0 => self.place > other.place,
+            Some((own, other)) if own != other => own > other,
+            _ => (self.timestamp, self.place) > (other.timestamp, other.place),
         }
     }
 }
@@ -82,14 +91,15 @@ impl Keys {
         }
         let names = names(row.key, row.key_json, &self.defaults);
         let known = names.iter().flatten().find_map(|name| self.by_name.get(&**name));
-        let (new, at) = (Newest::of(row), known.copied().unwrap_or(self.newest.len()));
-        if let Some(known) = self.newest.get(at).filter(|known| known.place.0 != new.place.0) {
+        let (new, at) = (Age::of(row), known.copied().unwrap_or(self.newest.len()));
+        let known = self.newest.get(at).and_then(|known| known.age);
+        if let Some(known) = known.filter(|known| known.place.0 != new.place.0) {
             self.scattered.extend([(at, known.place.0), (at, new.place.0)]);
         }
-        match self.newest.get_mut(at) {
-            Some(known) if new.follows(*known) => *known = new,
-            Some(_) => {}
-            None => self.newest.push(new),
+        if at == self.newest.len() {
+            self.newest.push(Newest { age: Some(new), is_outdated: false });
+        } else if new.follows(known) {
+            self.newest[at].age = Some(new);
         }
         for name in names.into_iter().flatten() {
             if !self.by_name.contains_key(&*name) {
@@ -99,12 +109,25 @@ impl Keys {
         }
     }
 
+    /// The newest record with this name of a key.
+    pub(crate) fn newest(&self, name: &[u8]) -> Option<Age> {
+        self.newest[*self.by_name.get(name)?].age
+    }
+
+    /// Forgets the records of a key that have followed the `earlier` one.
+    pub(crate) fn put_back(&mut self, row: Row<'_>, earlier: Option<Age>) {
+        let names = names(row.key, row.key_json, &self.defaults);
+        for at in names.iter().flatten().filter_map(|name| self.by_name.get(&**name)) {
+            self.newest[*at].age = earlier;
+        }
+    }
+
     /// An earlier turn has read the record of this row. The records of a partition come in their order.
     pub(crate) fn on_earlier(&mut self, row: Row<'_>) {
         let names = names(row.key, row.key_json, &self.defaults);
         for at in names.iter().flatten().filter_map(|name| self.by_name.get(&**name)) {
             let pair = (*at, row.partition());
-            let deletes = row.is_tombstone && Newest::of(row).follows(self.newest[*at]);
+            let deletes = row.is_tombstone && Age::of(row).follows(self.newest[*at].age);
             match deletes && !self.scattered.contains(&pair) {
                 true => self.deleted.insert(pair),
                 false => self.deleted.remove(&pair),
@@ -131,19 +154,17 @@ impl Keys {
         older: RowsByFile,
     ) -> Result<RowsByFile> {
         let (names, mut rows) = (self.by_name.iter(), older.clone());
-        let visit = |at: &usize, Hit { path, row, partition, timestamp }: Hit<'_>| {
+        let visit = |at: &usize, Hit { path, row, age: old }: Hit<'_>| {
             if older.get(path).is_some_and(|older| older.binary_search(&row).is_ok()) {
                 return;
             }
-            // The table has only records before those of this turn.
-            let old = Newest::at((partition, -1), timestamp);
             self.deleted.extract_if(pairs_of(*at), |_| true).for_each(drop);
-            match self.newest[*at].follows(old) {
+            match self.newest[*at].age.is_some_and(|new| new.follows(Some(old))) {
                 true => rows.entry(path.to_owned()).or_default().push(row),
                 false => self.newest[*at].is_outdated = true,
             }
         };
-        index.find(&table.deletes, names.map(|(name, at)| (&**name, *at)), visit)?;
+        index.of(table).find(names.map(|(name, at)| (&**name, *at)), visit)?;
         Ok(rows)
     }
 
@@ -151,7 +172,9 @@ impl Keys {
     fn drops(&self, row: Row<'_>) -> bool {
         row.key.and_then(|key| self.by_name.get(key)).is_some_and(|&at| {
             let (newest, mut tombstones) = (self.newest[at], self.deleted.range(pairs_of(at)));
-            newest.is_outdated || Some(newest.place) != row.place || tombstones.next().is_some()
+            newest.is_outdated
+                || newest.age.map(|age| age.place) != row.place
+                || tombstones.next().is_some()
         })
     }
 }
@@ -245,7 +268,7 @@ impl Table<'_> {
                     },
                 )?;
             }
-            all.retain(|(at, place, ..)| keys.newest[*at].place != *place);
+            all.retain(|(at, place, ..)| keys.newest[*at].age.map(|age| age.place) != Some(*place));
             for (.., path, number) in all {
                 older.entry(path.to_owned()).or_default().push(number);
             }

@@ -76,6 +76,8 @@ pub(crate) struct Found {
     /// For messages.
     pub(crate) name: String,
     pub(crate) number: Option<i64>,
+    /// Whether Connect has written it into the record.
+    pub(crate) is_brought: bool,
     pub(crate) schema: Arc<Schema>,
 }
 
@@ -128,6 +130,7 @@ impl<'a> Lookup<'a> {
                     id,
                     name: OWN_SCHEMA.to_owned(),
                     number: None,
+                    is_brought: true,
                     schema: Arc::new(avro),
                 })
             });
@@ -303,7 +306,7 @@ impl<'a> Lookup<'a> {
                 self.get(&format!("/schemas/guids/{id}/ids")).await?[0]["id"].as_i64()
             }
         };
-        Ok(Ok(Found { id, name: format!("schema {id}"), number, schema }))
+        Ok(Ok(Found { id, name: format!("schema {id}"), number, is_brought: false, schema }))
     }
 
     /// Why the producer may have meant another schema. JSON names its own fields.

@@ -12,6 +12,8 @@ use crate::{Result, damaged, pause};
 
 /// The branch that readers see.
 const MAIN: &str = "main";
+/// The branch with the rows of a rebuild.
+const STAGE: &str = "kalda-rebuild";
 /// Iceberg's default for `history.expire.max-snapshot-age-ms`.
 const BRANCH_AGE_MS: i64 = 5 * 86_400_000;
 
@@ -38,6 +40,9 @@ pub(crate) struct Metadata {
     pub(crate) snapshots: Vec<Snapshot>,
     snapshot_log: Vec<Value>,
     refs: Map<String, Value>,
+    /// Whether the current snapshot is that of [`STAGE`], and commits go there.
+    #[serde(skip)]
+    pub(crate) is_staged: bool,
     /// What only other programs use.
     #[serde(flatten)]
     other: Map<String, Value>,
@@ -68,7 +73,9 @@ pub(crate) struct Update {
     pub(crate) schema: Option<Schema>,
     pub(crate) snapshot: Option<Snapshot>,
     pub(crate) properties: Properties,
-    pub(crate) removed_property: Option<&'static str>,
+    pub(crate) removed_properties: Vec<&'static str>,
+    /// Whether readers get the snapshot in any case, and the branch of a rebuild goes.
+    pub(crate) ends_stage: bool,
     pub(crate) expired: BTreeSet<i64>,
 }
 
@@ -135,14 +142,30 @@ impl Metadata {
     }
 
     pub(crate) fn current(&self) -> Option<&Snapshot> {
-        self.snapshots.iter().find(|it| Some(it.snapshot_id) == self.current_snapshot_id)
+        let id = if self.is_staged { self.head(STAGE) } else { self.current_snapshot_id };
+        self.snapshots.iter().find(|it| Some(it.snapshot_id) == id)
+    }
+
+    pub(crate) fn has_stage(&self) -> bool {
+        self.refs.contains_key(STAGE)
+    }
+
+    /// The snapshots that readers see, and that a rebuild has reached.
+    pub(crate) fn own_heads(&self) -> impl Iterator<Item = i64> {
+        self.current_snapshot_id.into_iter().chain(self.head(STAGE))
+    }
+
+    /// Leaves only what a reader of the current rows needs.
+    pub(crate) fn drop_history(&mut self) {
+        self.snapshots = Vec::from_iter(self.current().cloned());
+        self.snapshot_log.clear();
     }
 
     /// Fails if the metadata contradicts itself about the current snapshot. The table would look empty, and its files unused.
     pub(crate) fn check_current(&self) -> Result<()> {
-        let main = self.refs.get(MAIN).and_then(|it| it["snapshot-id"].as_i64());
         // Java writes -1 for a table without a snapshot: https://iceberg.apache.org/spec/#assignment-of-snapshot-ids-and-current-snapshot-id
-        let mut named = self.current_snapshot_id.filter(|id| *id != -1).into_iter().chain(main);
+        let own = self.current_snapshot_id.filter(|id| *id != -1 && !self.is_staged);
+        let mut named = own.into_iter().chain(self.head(if self.is_staged { STAGE } else { MAIN }));
         match named.find(|id| self.current().is_none_or(|it| it.snapshot_id != *id)) {
             Some(id) => Err(damaged("the metadata")(format!("it lacks its current snapshot {id}"))),
             None => Ok(()),
@@ -173,7 +196,7 @@ impl Metadata {
 
     /// The tags and branches of other programs, with their snapshots.
     pub(crate) fn other_refs(&self) -> impl Iterator<Item = (&str, i64)> {
-        let others = self.refs.iter().filter(|(name, _)| *name != MAIN);
+        let others = self.refs.iter().filter(|(name, _)| is_foreign(name));
         others.filter_map(|(name, it)| Some((name.as_str(), it["snapshot-id"].as_i64()?)))
     }
 
@@ -181,7 +204,7 @@ impl Metadata {
     /// <https://iceberg.apache.org/spec/#snapshot-retention-policy>.
     pub(crate) fn retained_by_branches(&self) -> impl Iterator<Item = i64> {
         let branches =
-            self.refs.iter().filter(|(name, of)| *name != MAIN && of["type"] == "branch");
+            self.refs.iter().filter(|(name, of)| is_foreign(name) && of["type"] == "branch");
         branches.flat_map(move |(_, branch)| {
             let policy = |name: &str, default: i64| {
                 let of_table =
@@ -210,16 +233,20 @@ impl Metadata {
         }
         if let Some(snapshot) = &update.snapshot {
             let id = snapshot.snapshot_id;
-            (next.current_snapshot_id, next.last_sequence_number) =
-                (Some(id), snapshot.sequence_number);
+            next.last_sequence_number = snapshot.sequence_number;
             next.last_updated_ms = next.last_updated_ms.max(snapshot.timestamp_ms);
-            next.refs.insert(MAIN.to_owned(), self.main_at(id));
-            next.snapshot_log
-                .push(json!({"snapshot-id": id, "timestamp-ms": snapshot.timestamp_ms}));
+            let branch = self.branch_for(update);
+            next.refs.insert(branch.to_owned(), self.branch_at(branch, id));
+            if branch == MAIN {
+                next.current_snapshot_id = Some(id);
+                next.snapshot_log
+                    .push(json!({"snapshot-id": id, "timestamp-ms": snapshot.timestamp_ms}));
+            }
             next.snapshots.push(snapshot.clone());
         }
         next.properties.extend(update.properties.clone());
-        next.properties.retain(|name, _| Some(name.as_str()) != update.removed_property);
+        next.properties.retain(|name, _| !update.removed_properties.contains(&name.as_str()));
+        next.refs.retain(|name, _| name != STAGE || !update.ends_stage);
         next.snapshots.retain(|it| !update.expired.contains(&it.snapshot_id));
         // A query for a time must not find an earlier snapshot in place of an expired one.
         let is_expired =
@@ -235,13 +262,16 @@ impl Metadata {
     ///
     /// <https://github.com/apache/iceberg/blob/main/open-api/rest-catalog-open-api.yaml>
     pub(crate) fn request(&self, update: &Update) -> Value {
-        let current = self.current().map(|it| it.snapshot_id);
-        let requirements = json!([
-            {"type": "assert-table-uuid", "uuid": self.table_uuid},
-            {"type": "assert-ref-snapshot-id", "ref": MAIN, "snapshot-id": current},
-            {"type": "assert-current-schema-id", "current-schema-id": self.current_schema_id},
-            {"type": "assert-last-assigned-field-id", "last-assigned-field-id": self.last_column_id},
-        ]);
+        let current = self.current_snapshot_id.filter(|id| *id != -1);
+        let mut requirements = vec![
+            json!({"type": "assert-table-uuid", "uuid": self.table_uuid}),
+            json!({"type": "assert-ref-snapshot-id", "ref": MAIN, "snapshot-id": current}),
+            json!({"type": "assert-current-schema-id", "current-schema-id": self.current_schema_id}),
+            json!({"type": "assert-last-assigned-field-id", "last-assigned-field-id": self.last_column_id}),
+        ];
+        if self.is_staged || self.has_stage() {
+            requirements.push(json!({"type": "assert-ref-snapshot-id", "ref": STAGE, "snapshot-id": self.head(STAGE)}));
+        }
         let mut updates = Vec::new();
         if let Some(schema) = &update.schema {
             let new = self.schema_after(Some(schema));
@@ -251,15 +281,21 @@ impl Metadata {
             updates.push(json!({"action": "set-current-schema", "schema-id": -1}));
         }
         if let Some(snapshot) = &update.snapshot {
-            let mut main = self.main_at(snapshot.snapshot_id);
-            (main["action"], main["ref-name"]) = ("set-snapshot-ref".into(), MAIN.into());
-            updates.extend([json!({"action": "add-snapshot", "snapshot": snapshot}), main]);
+            let name = self.branch_for(update);
+            let mut branch = self.branch_at(name, snapshot.snapshot_id);
+            (branch["action"], branch["ref-name"]) = ("set-snapshot-ref".into(), name.into());
+            updates.extend([json!({"action": "add-snapshot", "snapshot": snapshot}), branch]);
+        }
+        if update.ends_stage && self.has_stage() {
+            updates.push(json!({"action": "remove-snapshot-ref", "ref-name": STAGE}));
         }
         if !update.properties.is_empty() {
             updates.push(json!({"action": "set-properties", "updates": update.properties}));
         }
-        if let Some(name) = update.removed_property {
-            updates.push(json!({"action": "remove-properties", "removals": [name]}));
+        if !update.removed_properties.is_empty() {
+            updates.push(
+                json!({"action": "remove-properties", "removals": update.removed_properties}),
+            );
         }
         // Iceberg's Java library before 1.9 takes only one id in each update.
         updates.extend(
@@ -278,14 +314,27 @@ impl Metadata {
             .unwrap_or(&Value::Null)
     }
 
-    fn main_at(&self, snapshot: i64) -> Value {
-        let mut main = self.refs.get(MAIN).and_then(Value::as_object).cloned().unwrap_or_default();
-        main.extend([
+    fn head(&self, branch: &str) -> Option<i64> {
+        self.refs.get(branch)?["snapshot-id"].as_i64()
+    }
+
+    fn branch_for(&self, update: &Update) -> &'static str {
+        if self.is_staged && !update.ends_stage { STAGE } else { MAIN }
+    }
+
+    fn branch_at(&self, name: &str, snapshot: i64) -> Value {
+        let mut branch =
+            self.refs.get(name).and_then(Value::as_object).cloned().unwrap_or_default();
+        branch.extend([
             ("type".to_owned(), json!("branch")),
             ("snapshot-id".to_owned(), json!(snapshot)),
         ]);
-        main.into()
+        branch.into()
     }
+}
+
+fn is_foreign(branch: &str) -> bool {
+    branch != MAIN && branch != STAGE
 }
 
 pub(crate) fn schema_json(schema: &Schema, id: i64) -> Value {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kalda_client::consumer::{ConsumedRecord, Consumer, Seek};
 use kalda_client::{Client, CommittedOffset, OffsetSpec, TopicPartition};
-use kalda_extensions::tables::{ERRORS, Errors, TABLE};
+use kalda_extensions::tables::{Errors, TABLE};
 use kalda_model::CollectTree as _;
 use tokio::time::Instant;
 
@@ -161,7 +161,7 @@ impl Reading {
                     log.start - 1
                 );
                 if wish.settings.errors != Errors::Continue {
-                    return pause(format!("{lack}. Set {ERRORS}=continue to go on without them"));
+                    return pause(format!("{lack}. {}", wish.remedy("to go on without them")));
                 }
                 tracing::warn!("the table {}: {lack}", wish.settings.name);
             }

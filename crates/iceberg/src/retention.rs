@@ -5,8 +5,8 @@ use kalda_model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
 use crate::commit::Change;
-use crate::convert::TIMESTAMP;
 use crate::grace::Grace;
+use crate::head::TIMESTAMP;
 use crate::metadata::{Properties, Update};
 use crate::state::TOPIC_ID;
 use crate::upkeep::STEP_BYTES;
@@ -87,12 +87,20 @@ impl Table<'_> {
         if self.property(RETENTION) == properties.get(RETENTION).map(String::as_str) {
             return Ok(());
         }
-        let removed_property = retention.is_none().then_some(RETENTION);
-        self.update(&Update { properties, removed_property, ..Update::default() }).await
+        let removed_properties = Vec::from_iter(retention.is_none().then_some(RETENTION));
+        self.update(&Update { properties, removed_properties, ..Update::default() }).await
     }
 
     /// Returns whether it has seen all files.
     pub(crate) async fn remove_old_rows(&mut self, retention_ms: i64) -> Result<bool> {
+        let has_others = self
+            .on_other_branch(async |other| other.remove_from_branch(retention_ms).await)
+            .await?
+            == Some(false);
+        Ok(self.remove_from_branch(retention_ms).await? && !has_others)
+    }
+
+    async fn remove_from_branch(&mut self, retention_ms: i64) -> Result<bool> {
         let schema = self.version.metadata.schema()?;
         let Some(id) = schema.columns.iter().find(|it| it.name == TIMESTAMP).map(|it| it.id) else {
             return pause(format!("it lacks the column {TIMESTAMP}"));

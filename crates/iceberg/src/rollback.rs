@@ -1,14 +1,14 @@
 //! Notices that another program has rolled a table back. That takes rows away, but leaves the positions.
 
-use kalda_extensions::tables::{ERRORS, Errors};
+use kalda_extensions::tables::Errors;
 
 use crate::commit::Change;
 use crate::metadata::{Properties, Update};
 use crate::warehouse::Table;
-use crate::{Result, pause};
+use crate::{Result, Wish, pause};
 
 /// The sequence number of the last snapshot that has added records.
-const LAST_APPEND: &str = "kalda.last-append";
+pub(crate) const LAST_APPEND: &str = "kalda.last-append";
 
 impl Table<'_> {
     /// The property for a commit that adds records.
@@ -18,17 +18,21 @@ impl Table<'_> {
 
     /// The property for an erasure, which expires the snapshots that show a rollback.
     pub(crate) fn lasting_rollback(&self) -> Properties {
-        if self.is_rolled_back() { last_append(i64::MAX) } else { Properties::new() }
+        // During a rebuild, the property is about its branch.
+        let metadata = &self.version.metadata;
+        let is_written = metadata.is_staged || !metadata.has_stage();
+        if is_written && self.is_rolled_back() { last_append(i64::MAX) } else { Properties::new() }
     }
 
-    pub(crate) async fn check_rollback(&mut self, errors: Errors) -> Result<()> {
+    pub(crate) async fn check_rollback(&mut self, wish: &Wish) -> Result<()> {
         if !self.is_rolled_back() {
             return Ok(());
         }
         let lack = "it was rolled back, and lacks the rows of the later snapshots";
-        if errors != Errors::Continue {
+        if wish.settings.errors != Errors::Continue {
             return pause(format!(
-                "{lack}. Undo that, or set {ERRORS}=continue to go on without them"
+                "{lack}. That can be undone. {}",
+                wish.remedy("to go on without them")
             ));
         }
         tracing::warn!("the table {}: {lack}", self.name);

@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use kalda_extensions::tables::{ENVELOPE, Envelope, ROWS, Rows, TABLE};
+use kalda_extensions::tables::{ENVELOPE, Envelope, ROWS, Rows};
 use kalda_model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
 use crate::metadata::Properties;
 use crate::reading::Logs;
 use crate::warehouse::Table;
-use crate::{Result, Retention, Wish, damaged, pause};
+use crate::{Result, Retention, Wish, damaged};
 
 pub(crate) const TOPIC: &str = "kalda.topic";
 pub(crate) const TOPIC_ID: &str = "kalda.topic-id";
@@ -18,14 +18,16 @@ pub(crate) const SOURCE: &str = "kalda.source";
 pub(crate) const SOURCE_ID: &str = "kalda.source-id";
 const POSITIONS: &str = "kalda.positions";
 /// The settings that a table cannot change, unless they have their defaults.
-const SHAPE: &str = "kalda.shape";
+pub(crate) const SHAPE: &str = "kalda.shape";
 /// The positions of such a table. A release that does not know those settings finds none, and pauses.
-const SHAPED_POSITIONS: &str = "kalda.shaped-positions";
+pub(crate) const SHAPED_POSITIONS: &str = "kalda.shaped-positions";
+/// What follows the shape during a rebuild, so that an earlier release pauses too.
+pub(crate) const REBUILDING: &str = ", after its rebuild";
 pub(crate) const BAD_ROWS: &str = "kalda.bad-rows";
 /// After so many bad rows without a good one, an operator must look.
 const BAD_RUN_MAX: u64 = 100;
 /// Where the logs ended when the table began. Below that, it has what compaction had left.
-const FIRST_ENDS: &str = "kalda.first-ends";
+pub(crate) const FIRST_ENDS: &str = "kalda.first-ends";
 /// How far they were compacted then, if the table has only the latest rows. Later compaction can remove the tombstone of
 /// a row that the table has already.
 pub(crate) const FIRST_COMPACTED: &str = "kalda.first-compacted";
@@ -86,7 +88,7 @@ impl BadRows {
     }
 }
 
-fn shape(wish: &Wish) -> Option<String> {
+pub(crate) fn shape(wish: &Wish) -> Option<String> {
     let rows = (wish.settings.rows == Rows::Latest).then(|| format!("{ROWS}=latest"));
     let envelope =
         (wish.settings.envelope == Envelope::Debezium).then(|| format!("{ENVELOPE}=debezium"));
@@ -98,17 +100,17 @@ fn positions_name(wish: &Wish) -> &'static str {
 }
 
 /// The properties of a new table.
-pub(crate) fn of_new(wish: &Wish, ends: &Offsets) -> Properties {
+pub(crate) fn of_new(wish: &Wish, logs: &Logs) -> Properties {
     let own = [
         (TOPIC, &wish.topic),
         (TOPIC_ID, &wish.topic_id),
         (SOURCE, &wish.source),
         (SOURCE_ID, &wish.source_id),
     ];
-    let mut all = with(wish, &ends.keys().map(|it| (*it, Position::default())).collect_tree());
+    let mut all =
+        with(wish, &logs.keys().map(|at| (at.partition, Position::default())).collect_tree());
     all.extend(shape(wish).map(|it| (SHAPE.to_owned(), it)));
     all.extend(Retention::as_properties(Retention::of(&wish.settings)));
-    all.insert(FIRST_ENDS.to_owned(), serde_json::json!(ends).to_string());
     all.extend(own.map(|(name, value)| (name.to_owned(), value.clone())));
     all
 }
@@ -130,11 +132,12 @@ pub(crate) fn is_of_earlier_topic(table: &Table<'_>, wish: &Wish) -> bool {
 pub(crate) fn positions(table: &Table<'_>, wish: &Wish) -> Result<Positions> {
     let owner = match table.property(TOPIC) {
         Some(_) if table.property(TOPIC_ID) == Some(&wish.topic_id) => {
-            if table.property(SHAPE) != shape(wish).as_deref() {
+            let own = table.property(SHAPE).map(|own| own.trim_end_matches(REBUILDING));
+            if own != shape(wish).as_deref() {
                 let plain = format!("{ROWS}=all and {ENVELOPE}=none");
-                return begin_anew(format!(
+                return wish.begin_anew(&format!(
                     "the table continues only with {}",
-                    table.property(SHAPE).unwrap_or(&plain)
+                    own.unwrap_or(&plain)
                 ));
             }
             let name = positions_name(wish);
@@ -145,7 +148,7 @@ pub(crate) fn positions(table: &Table<'_>, wish: &Wish) -> Result<Positions> {
         Some(_) => "another topic",
         None => "another program",
     };
-    begin_anew(format!("the table belongs to {owner}"))
+    wish.begin_anew(&format!("the table belongs to {owner}"))
 }
 
 /// The offset from which the table is owed every record, for each partition that has such records.
@@ -178,9 +181,4 @@ pub(crate) fn with_erased(table: &Table<'_>, order: u64, more: u64) -> Propertie
 
 fn erasures(table: &Table<'_>) -> Vec<(u64, u64)> {
     serde_json::from_str(table.property(ERASED).unwrap_or_default()).unwrap_or_default()
-}
-
-/// The pause of a table that can never continue.
-pub(crate) fn begin_anew<T>(why: String) -> Result<T> {
-    pause(format!("{why}. Set {TABLE} to a new name to begin another table"))
 }

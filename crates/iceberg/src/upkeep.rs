@@ -218,8 +218,7 @@ impl Table<'_> {
     fn snapshots_by_age(&self, before_ms: i64) -> (Vec<Snapshot>, Vec<Snapshot>) {
         let (metadata, mut all) = (&self.version.metadata, self.version.metadata.snapshots.clone());
         all.sort_by_key(|it| it.sequence_number);
-        let current = metadata.current().map(|it| it.snapshot_id);
-        let heads = metadata.other_refs().map(|it| it.1).chain(current);
+        let heads = metadata.other_refs().map(|it| it.1).chain(metadata.own_heads());
         let held = BTreeSet::of(heads.chain(metadata.retained_by_branches()));
         let old = all.iter().skip(1).take_while(|it| it.timestamp_ms <= before_ms).count();
         let mut kept = all.split_off(old.max(all.len().saturating_sub(SNAPSHOTS_MAX)));

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use kalda_bucket::{Bucket, BucketError};
 use kalda_client::Environment;
 use kalda_extensions::tables::{LOCATIONS, Name};
+use serde::de::DeserializeOwned;
 
 use crate::catalog::{RestCatalog, Version, directory};
 use crate::deletes::Deletes;
@@ -33,7 +34,7 @@ const LOADED_BYTES_MAX: u64 = 1 << 30;
 /// An object store with tables, and their catalog.
 pub struct Warehouse {
     pub(crate) bucket: Arc<dyn Bucket>,
-    url: String,
+    pub(crate) url: String,
     /// The same as Java's readers spell it.
     pub(crate) hadoop_url: Option<String>,
     /// Whether other nodes write here too.
@@ -253,6 +254,13 @@ impl std::fmt::Debug for Warehouse {
 impl Table<'_> {
     pub(crate) fn property(&self, name: &str) -> Option<&str> {
         self.version.metadata.properties.get(name).map(String::as_str)
+    }
+
+    /// The value of a property with JSON.
+    pub(crate) fn json<T: DeserializeOwned + Default>(&self, name: &str) -> Result<T> {
+        self.property(name)
+            .map_or_else(|| Ok(T::default()), serde_json::from_str)
+            .map_err(damaged(name))
     }
 
     /// The key below which its files are.

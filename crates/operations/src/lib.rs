@@ -28,6 +28,7 @@ pub mod resend;
 mod retention;
 pub mod seek;
 pub mod settings;
+pub mod tables;
 pub mod topics;
 pub mod totals;
 pub mod undelete;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Done, Error, Plan, Preview, Result, access, groups, partitions, queues, records, seek,
 };
-use crate::{settings, topics, undelete};
+use crate::{settings, tables, topics, undelete};
 
 /// The user who changes a cluster.
 #[derive(Clone, Debug)]
@@ -75,6 +75,7 @@ operations! {
     Alter(settings::Alter),
     Empty(records::Empty),
     Trim(records::Trim),
+    RebuildTable(tables::Rebuild),
     Elect(partitions::Elect),
     Reassign(partitions::Reassign),
     Abort(partitions::Abort),

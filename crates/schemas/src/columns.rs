@@ -158,13 +158,6 @@ impl Schema {
         Some(schema.filled_fields(outer))
     }
 
-    /// In the same record, the fields that have the type `name` of Kafka Connect, or an array of it.
-    #[must_use]
-    pub fn fields_of_type(&self, outer: &str, name: &str) -> Vec<String> {
-        let Parsed::Avro(schema) = &self.0 else { return Vec::new() };
-        schema.fields_of_type(outer, name)
-    }
-
     /// The columns of a [`message`](Self::message).
     ///
     /// # Errors

@@ -13,6 +13,7 @@ use serde_json::json;
 
 use crate::{Format, Schema, json, limits, varint};
 
+const BEGINNING: &[u8] = br#"{"schema":"#;
 const DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
 /// What Connect's converter for Avro declares if it does not know the digits of a decimal.
 const UNKNOWN_DIGITS: u32 = 64;
@@ -38,7 +39,7 @@ impl<'a> SelfDescribed<'a> {
     #[must_use]
     pub fn read(data: &'a [u8]) -> Option<Self> {
         // The converter always begins in this way, so other JSON is not parsed twice.
-        let text = data.starts_with(br#"{"schema":"#).then(|| kalda_json::utf8(data))??;
+        let text = data.starts_with(BEGINNING).then(|| kalda_json::utf8(data))??;
         let (mut schema, mut payload) = (None, None);
         for part in kalda_json::parts(text).ok()? {
             match part.name.as_deref()? {
@@ -51,6 +52,12 @@ impl<'a> SelfDescribed<'a> {
         let path = [Step::Field("type".to_owned())];
         let has_type = kalda_json::any_at(schema, &path, &|it| it.as_str().is_some()).ok()?;
         has_type.then_some(Self { schema, payload })
+    }
+
+    /// The length of the data up to the end of its schema, unless it has spaces there.
+    #[must_use]
+    pub fn end_of_schema(&self) -> usize {
+        BEGINNING.len() + self.schema.len()
     }
 
     /// Parses its schema.
@@ -85,6 +92,15 @@ impl ConnectSchema {
         let column =
             is_replacing.then(|| inner("after").find(|(_, schema)| may_be_replaced(schema)));
         column?.map(|(name, _)| name)
+    }
+
+    /// The fields of a struct, each with what its type adds to the meaning of its JSON, such as the unit of a time.
+    pub fn meanings(&self) -> impl Iterator<Item = (&str, String)> {
+        fields(&self.0).map(|(name, schema)| {
+            let logical = schema["name"].as_str().unwrap_or_default().rsplit('.').next();
+            let scale = parameter(schema, "scale").map(|scale| format!("({scale})"));
+            (name, format!("{}{}", logical.unwrap_or_default(), scale.unwrap_or_default()))
+        })
     }
 
     /// A payload in Avro's binary encoding.

@@ -133,6 +133,7 @@ const BESIDE: &[(&str, &[&str])] = &[
     (
         "kalda-iceberg",
         &[
+            "kalda-json",
             "kalda-extensions",
             "kalda-model",
             "kalda-env",
@@ -172,6 +173,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-raft",
             "kalda-security",
             "kalda-client",
+            "kalda-iceberg",
             "kalda-inspect",
             "kalda-json",
         ],

@@ -7,6 +7,8 @@ use kalda_protocol::messages::join_group::JoinGroupRequest;
 use crate::request::Caller;
 use crate::shard::GroupShard;
 
+const TWIN_REMEDY: &str = "Give each instance its own group.instance.id, and stop an instance before its successor starts.";
+
 /// A request of a member, and the error of its response.
 #[derive(Clone, Copy)]
 pub(crate) struct Refused<'a> {
@@ -22,17 +24,7 @@ impl GroupShard {
         let (text, remedy) = match (refused.error, message) {
             (ErrorCode::FencedInstanceId | ErrorCode::UnreleasedInstanceId, _) => {
                 let instance_id = refused.instance_id.unwrap_or_default();
-                let holder = self.holder(refused.group, instance_id);
-                let holder =
-                    holder.map_or("another member".to_owned(), |holder| holder.to_string());
-                let text = format!(
-                    "is refused, because {holder} has the same group.instance.id \"{}\"",
-                    short(instance_id)
-                );
-                (
-                    text,
-                    "Give each instance its own group.instance.id, and stop an instance before its successor starts.",
-                )
+                (twin(self.holder(refused.group, instance_id), instance_id), TWIN_REMEDY)
             }
             (ErrorCode::GroupMaxSizeReached, _) => (
                 "cannot join, because the group is full".to_owned(),
@@ -108,4 +100,19 @@ impl GroupShard {
         let event = Event::new(Kind::MemberRefused, subject, refused.error.name(), text);
         self.rebalances.events.push(event.by(refused.caller.actor()).advising(remedy));
     }
+}
+
+/// The event for a member that waited for a response when `holder` took its instance id.
+pub(crate) fn fenced(group: &str, instance_id: &str, member: Actor, holder: Actor) -> Event {
+    let (subject, cause) = (Subject::Group(group.to_owned()), ErrorCode::FencedInstanceId.name());
+    let event = Event::new(Kind::MemberRefused, subject, cause, &twin(Some(holder), instance_id));
+    event.by(member).advising(TWIN_REMEDY)
+}
+
+fn twin(holder: Option<Actor>, instance_id: &str) -> String {
+    let holder = holder.map_or("another member".to_owned(), |holder| holder.to_string());
+    format!(
+        "is refused, because {holder} has the same group.instance.id \"{}\"",
+        short(instance_id)
+    )
 }

@@ -74,6 +74,8 @@ pub enum Call<'a> {
     Jobs,
     /// Returns the job of a topic's table.
     Table(&'a str),
+    /// Returns the current version of a topic's table.
+    TableVersion(&'a str),
     /// Returns the history of changes.
     Changes,
     /// Returns the deleted topics that can be brought back.
@@ -157,6 +159,8 @@ impl<'a> Call<'a> {
             Some(Self::Jobs)
         } else if let Some(topic) = text.strip_prefix(crate::jobs::TABLE_QUERY) {
             Some(Self::Table(topic))
+        } else if let Some(topic) = text.strip_prefix(crate::tables::VERSION_QUERY) {
+            Some(Self::TableVersion(topic))
         } else if text == usage::ALL_QUERY {
             Some(Self::Usage(None))
         } else if let Some(topic) = text.strip_prefix(usage::TOPIC_QUERY) {
@@ -198,8 +202,8 @@ impl<'a> Call<'a> {
             Self::Builds => "ListBuilds",
             Self::Jobs => "ListJobs",
             Self::Table(_) => "DescribeTable",
+            Self::TableVersion(_) => "LoadTable",
             Self::Usage(_) => "DescribeUsage",
-
             Self::Events(_) => "ListEvents",
             Self::Forecast => "ForecastDisks",
             Self::Node(_) => "DescribeNode",
@@ -251,7 +255,7 @@ impl<'a> Call<'a> {
             // The handler also checks the topic, and `Read` on both for a change.
             Self::Queue(query) => Right::DescribeGroup(&query.group),
             Self::Seek(group) | Self::HiddenTopics(group) => Right::DescribeGroup(group),
-            Self::Find(_, topic) => Right::ReadTopic(topic),
+            Self::Find(_, topic) | Self::TableVersion(topic) => Right::ReadTopic(topic),
             Self::Erase(topic, Erase::Place(_) | Erase::Close(_) | Erase::Withdraw(_)) => {
                 Right::Erase(topic)
             }

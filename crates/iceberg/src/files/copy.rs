@@ -9,7 +9,7 @@ use parquet::file::reader::{FileReader, SerializedFileReader};
 use super::NewFile;
 use super::leaf::Leaf;
 use super::positions::{PATH_ID, POSITION_ID, RowsByFile};
-use crate::convert::{KEY, KEY_JSON, OFFSET, PARTITION, TIMESTAMP, TOMBSTONE, VALUE};
+use crate::head::{KEY, KEY_JSON, OFFSET, PARTITION, POSITION, TIMESTAMP, TOMBSTONE, VALUE};
 use crate::schema::Schema;
 use crate::{Result, pause};
 
@@ -29,6 +29,8 @@ pub struct Row<'a> {
     pub is_tombstone: bool,
     /// In microseconds.
     pub timestamp: Option<i64>,
+    /// Where the log of a database has its change.
+    pub position: Option<i64>,
     /// Its value, if the table has it as bytes and the reader has asked for it.
     pub value: Option<&'a [u8]>,
 }
@@ -59,8 +61,12 @@ impl Stored {
     }
 
     /// The number of its row groups.
-    fn groups(&self) -> usize {
+    pub(super) fn groups(&self) -> usize {
         self.0.num_row_groups()
+    }
+
+    pub(super) fn rows_in(&self, group: usize) -> i64 {
+        self.0.metadata().row_group(group).num_rows()
     }
 
     /// The number of the first row of each row group.
@@ -122,12 +128,12 @@ impl Stored {
         Ok(all)
     }
 
-    fn position(&self, id: i32) -> Option<usize> {
+    pub(super) fn position(&self, id: i32) -> Option<usize> {
         let all = self.0.metadata().file_metadata().schema_descr().columns();
         all.iter().position(|it| it.get_basic_info().has_id() && it.get_basic_info().id() == id)
     }
 
-    fn read(&self, group: usize, column: usize) -> Result<Leaf> {
+    pub(super) fn read(&self, group: usize, column: usize) -> Result<Leaf> {
         let group = self.0.get_row_group(group)?;
         let mut leaf = Leaf::new(group.metadata().column(column).column_descr())?;
         let mut from = group.get_column_reader(column)?;
@@ -159,8 +165,9 @@ impl Stored {
                 optional(Some(KEY_JSON))?,
                 optional(Some(TIMESTAMP))?,
                 optional(Some(TOMBSTONE))?,
+                optional(Some(POSITION))?,
             ];
-            let [mut values, mut texts, mut times, mut flags] =
+            let [mut values, mut texts, mut times, mut flags, mut positions] =
                 others.each_ref().map(|it| it.iter().flat_map(Leaf::cells));
             for ((partition, offset), key) in
                 partitions.cells().zip(offsets.cells()).zip(keys.cells())
@@ -171,6 +178,7 @@ impl Stored {
                     is_tombstone: flags.next().and_then(|it| it.0) == Some(1),
                     key_json: texts.next().and_then(|it| it.1),
                     timestamp: times.next().and_then(|it| it.0),
+                    position: positions.next().and_then(|it| it.0),
                     value: values.next().and_then(|it| it.1),
                 });
             }
@@ -201,7 +209,7 @@ impl Stored {
 }
 
 /// The crate `parquet` panics at some damaged pages. That must pause only this table.
-fn guarded<T>(read: impl FnOnce() -> Result<T>) -> Result<T> {
+pub(super) fn guarded<T>(read: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(read)).unwrap_or_else(|_| pause("it is damaged"))
 }
 

@@ -3,7 +3,7 @@
 //! <https://parquet.apache.org/docs/file-format/nestedencoding/>
 
 use bytes::Bytes;
-use kalda_schemas::columns::Cell;
+use kalda_schemas::columns::{Cell, Cells};
 use parquet::basic::Type as Physical;
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
 use parquet::column::writer::{ColumnWriter, ColumnWriterImpl};
@@ -138,6 +138,42 @@ impl Leaf {
                 Values::Floats(_) | Values::Doubles(_) => (None, None),
             }
         })
+    }
+
+    /// The levels of a place. `None` after the last one.
+    pub(super) fn levels(&self, place: usize) -> Option<Levels> {
+        let repetition = self.repetitions.get(place).copied().unwrap_or(0);
+        Some(Levels { definition: *self.definitions.get(place)?, repetition })
+    }
+
+    /// Whether a place with these levels has a value.
+    pub(super) fn is_filled(&self, levels: Levels) -> bool {
+        levels.definition == self.highest.definition
+    }
+
+    /// Appends the value with this number to a row.
+    pub(super) fn push(&self, at: usize, is_decimal: bool, row: &mut Cells) {
+        let integer = |number: i64| {
+            if is_decimal { Cell::Decimal(number.into()) } else { Cell::Integer(number) }
+        };
+        row.cells.push(match &self.values {
+            Values::Flags(all) => integer(all[at].into()),
+            Values::Ints(all) => integer(all[at].into()),
+            Values::Longs(all) => integer(all[at]),
+            Values::Floats(all) => Cell::Float(all[at].into()),
+            Values::Doubles(all) => Cell::Float(all[at]),
+            Values::Bytes(all, ends, _) => match &all
+                [at.checked_sub(1).map_or(0, |it| ends[it])..ends[at]]
+            {
+                [first, rest @ ..] if is_decimal => {
+                    let digits = rest.iter().fold(first.cast_signed().into(), |all: i128, byte| {
+                        all << 8 | i128::from(*byte)
+                    });
+                    Cell::Decimal(digits)
+                }
+                bytes => return row.push_bytes(Some(bytes)),
+            },
+        });
     }
 
     /// Encodes all values, and removes them.

@@ -1,5 +1,6 @@
 //! The data files of a table, in Parquet.
 
+mod assembly;
 mod copy;
 mod layout;
 mod leaf;

@@ -2,6 +2,8 @@
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
+use crate::latest::Age;
+
 /// Stands for a name. Among a billion keys, one lookup in 10^20 finds a wrong one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Hash([u8; 12]);
@@ -14,7 +16,7 @@ pub(super) struct Place {
     pub(super) row: u32,
 }
 
-/// The hash, the place, the partition and the timestamp.
+/// The hash, the place and the age.
 #[derive(Clone, Copy)]
 pub(super) struct Entry(pub(super) [u8; Self::SIZE]);
 
@@ -45,15 +47,18 @@ impl Hash {
 }
 
 impl Entry {
-    pub(super) const SIZE: usize = 32;
+    pub(super) const SIZE: usize = 40;
 
-    pub(super) fn new(hash: Hash, place: Place, partition: i32, timestamp: Option<i64>) -> Self {
+    pub(super) fn new(hash: Hash, place: Place, age: Age) -> Self {
         let mut bytes = [0; Self::SIZE];
         bytes[..12].copy_from_slice(&hash.0);
         bytes[12..16].copy_from_slice(&place.file.to_le_bytes());
         bytes[16..20].copy_from_slice(&place.row.to_le_bytes());
-        bytes[20..24].copy_from_slice(&partition.to_le_bytes());
-        bytes[24..].copy_from_slice(&timestamp.unwrap_or(NO_TIMESTAMP).to_le_bytes());
+        bytes[20..24].copy_from_slice(&age.place.0.to_le_bytes());
+        bytes[24..32].copy_from_slice(&age.timestamp.unwrap_or(NO_TIMESTAMP).to_le_bytes());
+        // No position is negative, which leaves a bit for the tombstone and a number for no position.
+        let position = age.position.map_or(0, |position| position.cast_unsigned().wrapping_add(1));
+        bytes[32..].copy_from_slice(&(position << 1 | u64::from(age.is_tombstone)).to_le_bytes());
         Self(bytes)
     }
 
@@ -70,12 +75,15 @@ impl Entry {
         Place { file, row }
     }
 
-    pub(super) fn partition(&self) -> i32 {
-        i32::from_le_bytes(part(&self.0, 20))
-    }
-
-    pub(super) fn timestamp(&self) -> Option<i64> {
-        Some(i64::from_le_bytes(part(&self.0, 24))).filter(|micros| *micros != NO_TIMESTAMP)
+    pub(super) fn age(&self) -> Age {
+        let last = u64::from_le_bytes(part(&self.0, 32));
+        Age {
+            place: (i32::from_le_bytes(part(&self.0, 20)), -1),
+            timestamp: Some(i64::from_le_bytes(part(&self.0, 24)))
+                .filter(|micros| *micros != NO_TIMESTAMP),
+            position: (last >> 1).checked_sub(1).map(u64::cast_signed),
+            is_tombstone: last & 1 == 1,
+        }
     }
 }
 

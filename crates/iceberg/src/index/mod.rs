@@ -6,6 +6,7 @@
 mod entry;
 mod runs;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::RandomState;
 use std::io;
@@ -18,7 +19,7 @@ pub(crate) use runs::Scratch;
 
 use crate::deletes::{Deletes, Loaded, RowSet};
 use crate::files::{FILE_BYTES_MAX, Row};
-use crate::latest::names;
+use crate::latest::{Age, names};
 use crate::manifests::{DataFile, Manifest};
 use crate::together::{REQUESTS_MAX, join_all};
 use crate::warehouse::Table;
@@ -61,8 +62,14 @@ pub(crate) struct Listed {
 pub(crate) struct Hit<'a> {
     pub(crate) path: &'a str,
     pub(crate) row: usize,
-    pub(crate) partition: i32,
-    pub(crate) timestamp: Option<i64>,
+    pub(crate) age: Age,
+}
+
+/// The rows that a table had before a turn.
+#[derive(Clone, Copy)]
+pub(crate) struct Indexed<'a> {
+    index: &'a Index,
+    deletes: &'a Deletes,
 }
 
 /// The path and the deleted rows of each data file, by its number.
@@ -135,24 +142,9 @@ impl Index {
         self.runs.settle(scratch, is_live).await.map(|()| true).map_err(|error| failure(&error))
     }
 
-    /// Calls `visit` for each row that has one of the `names` and is not deleted, with the label of that name.
-    pub(crate) fn find<'a, T: Ord>(
-        &self,
-        deletes: &Deletes,
-        names: impl Iterator<Item = (&'a [u8], T)>,
-        mut visit: impl FnMut(&T, Hit<'_>),
-    ) -> Result<()> {
-        let hashed = names.map(|(name, label)| (Hash::of(name, &self.secret), label));
-        let (mut wanted, files) = (Vec::from_iter(hashed), Numbered::of(&self.files, deletes));
-        wanted.sort_unstable();
-        let found = self.runs.find(&wanted, |label, entry| {
-            let (place, partition, timestamp) =
-                (entry.place(), entry.partition(), entry.timestamp());
-            if let Some(path) = files.path_of(place) {
-                visit(label, Hit { path, row: place.row as usize, partition, timestamp });
-            }
-        });
-        found.map_err(|error| failure(&error))
+    /// For the `table` whose files it has.
+    pub(crate) fn of<'a>(&'a self, table: &'a Table<'_>) -> Indexed<'a> {
+        Indexed { index: self, deletes: &table.deletes }
     }
 
     /// The paths and numbers of the rows that share a name, grouped by that name. It reads the whole index.
@@ -179,7 +171,7 @@ impl Index {
                 if row.key.is_some() && !loaded.gone.contains(place.row as usize) {
                     for name in names(row.key, row.key_json, defaults).into_iter().flatten() {
                         let hash = Hash::of(&name, secret);
-                        entries.push(Entry::new(hash, place, row.partition(), row.timestamp));
+                        entries.push(Entry::new(hash, place, Age::of(row)));
                     }
                     tombstones.extend(row.is_tombstone.then(|| row.partition()));
                 }
@@ -201,6 +193,27 @@ impl Index {
         let listed = self.files.get_mut(path).expect("it was loaded from the list");
         (listed.number, listed.tombstones) = (Some(own), tombstones);
         Ok(())
+    }
+}
+
+impl Indexed<'_> {
+    /// Calls `visit` for each row that has one of the `names` and is not deleted, with the label of that name.
+    pub(crate) fn find<'a, T: Ord>(
+        self,
+        names: impl Iterator<Item = (&'a [u8], T)>,
+        mut visit: impl FnMut(&T, Hit<'_>),
+    ) -> Result<()> {
+        let Self { index, deletes } = self;
+        let hashed = names.map(|(name, label)| (Hash::of(name, &index.secret), label));
+        let (mut wanted, files) =
+            (Vec::from_iter(hashed), LazyCell::new(|| Numbered::of(&index.files, deletes)));
+        wanted.sort_unstable();
+        let found = index.runs.find(&wanted, |label, entry| {
+            if let Some(path) = files.path_of(entry.place()) {
+                visit(label, Hit { path, row: entry.place().row as usize, age: entry.age() });
+            }
+        });
+        found.map_err(|error| failure(&error))
     }
 }
 

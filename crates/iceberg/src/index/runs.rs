@@ -266,17 +266,26 @@ mod tests {
         for file in 0..60 {
             for row in 0..rng.below(if file % 20 == 0 { 6000 } else { 300 }) as u32 {
                 let (key, place) = (rng.below(9000), Place { file, row });
-                runs.pending.push(Entry::new(hash(key), place, key as i32, None));
+                runs.pending.push(Entry::new(
+                    hash(key),
+                    place,
+                    crate::latest::Age {
+                        place: (key as i32, -1),
+                        timestamp: None,
+                        position: None,
+                        is_tombstone: false,
+                    },
+                ));
                 live.insert(key, place);
             }
-            let is_live = |entry: &Entry| live[&(entry.partition() as u64)] == entry.place();
+            let is_live = |entry: &Entry| live[&(entry.age().place.0 as u64)] == entry.place();
             runs.settle(&scratch, is_live).await.unwrap();
             let keys = BTreeSet::from_iter((0..200).map(|_| rng.below(10_000)));
             let mut wanted = Vec::from_iter(keys.iter().map(|key| (hash(*key), *key)));
             wanted.sort_unstable();
             let mut found = Vec::new();
             let visit = |key: &u64, entry: &Entry| {
-                assert_eq!(entry.partition() as u64, *key);
+                assert_eq!(entry.age().place.0 as u64, *key);
                 found.extend(is_live(entry).then_some(*key));
             };
             runs.find(&wanted, visit).unwrap();

@@ -1,4 +1,4 @@
-//! The columns of a table, and how they grow. A column is never dropped, renamed or narrowed.
+//! The columns of a table, and how they grow. Only a rebuild drops or renames a column.
 //!
 //! <https://iceberg.apache.org/spec/#schema-evolution>
 
@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 /// The beginning of the `doc` of a column that a number identifies.
 const NUMBERED: &str = "Protobuf field ";
 /// Kalda's own columns do not count for the limit.
-const OWN_COLUMNS: usize = 12;
+const OWN_COLUMNS: usize = 13;
 /// Spark does not read a column with such a name: <https://iceberg.apache.org/spec/#reserved-field-ids>.
 const RESERVED: [&str; 7] = [
     "_file",
@@ -96,6 +96,32 @@ impl Schema {
         }
     }
 
+    /// Whether it has the schema and the payload of Connect's records as two columns.
+    pub(crate) fn has_wrapper(&self) -> bool {
+        let column = |name| self.columns.iter().find(|column| column.name == name);
+        let inner = column("schema").map_or(&[][..], |column| column.kind.columns());
+        column("payload").is_some() && inner.iter().any(|column| column.name == "type")
+    }
+
+    /// For a table whose rows have values only in the `used` columns. A column such as `n_string` replaces an unused `n`.
+    pub(crate) fn with_field_names(mut self, used: &BTreeSet<String>) -> Self {
+        for Column { id, name, .. } in self.columns.clone() {
+            let field = self.origins.names.get(&id).and_then(|names| names.last()).cloned();
+            let Some(field) = field.filter(|field| used.contains(&name) && !used.contains(field))
+            else {
+                continue;
+            };
+            let at = |name: &str| self.columns.iter().position(|column| column.name == name);
+            if let Some((old, new)) = at(&field).zip(at(&name)) {
+                self.columns[new].name = field;
+                self.columns.swap(old, new);
+                self.columns.remove(new);
+                self.origins.names.remove(&id);
+            }
+        }
+        self
+    }
+
     /// Those of the `fields` that have an early column.
     pub(crate) fn early_paths(&self, fields: &[Field]) -> Paths {
         self.origins.early_paths(&self.columns, fields)
@@ -167,6 +193,10 @@ impl Schema {
 }
 
 impl Column {
+    pub(crate) fn as_field(&self) -> Field {
+        Field::new(&self.name, self.kind.as_type())
+    }
+
     fn number(&self) -> Option<(String, u64)> {
         let (number, message) = self.doc.as_ref()?.strip_prefix(NUMBERED)?.split_once(" of ")?;
         Some((message.to_owned(), number.parse().ok()?))
@@ -174,6 +204,30 @@ impl Column {
 }
 
 impl Kind {
+    /// The type of its values. Those that only other programs add count as bytes.
+    pub(crate) fn as_type(&self) -> Type {
+        let nested = match self {
+            Self::Nested(nested) => nested,
+            Self::Plain(name) => {
+                let numbers = [Type::Boolean, Type::Int, Type::Long, Type::Float, Type::Double];
+                let others =
+                    [Type::Text, Type::Date, Type::Time, Type::Timestamp, Type::LocalTimestamp];
+                let plain = numbers.into_iter().chain(others).find(|kind| type_name(kind) == *name);
+                let exact = decimal(name).map(|(digits, scale)| Type::Decimal(digits, scale));
+                return plain.or(exact).unwrap_or(Type::Bytes);
+            }
+        };
+        match &**nested {
+            Nested::Struct { fields } => {
+                Type::Struct(fields.iter().map(Column::as_field).collect())
+            }
+            Nested::List { element, .. } => Type::List(element.as_type().into()),
+            Nested::Map { key, value, .. } => {
+                Type::Map(key.as_type().into(), value.as_type().into())
+            }
+        }
+    }
+
     fn count(&self) -> usize {
         let Self::Nested(nested) = self else { return 1 };
         match &**nested {

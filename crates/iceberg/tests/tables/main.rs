@@ -6,9 +6,11 @@ mod columns;
 mod damage;
 mod erasures;
 mod faults;
+mod identities;
 mod index;
 mod latest;
 mod logs;
+mod rebuilds;
 mod sources;
 mod stores;
 mod upkeep;
@@ -161,6 +163,7 @@ async fn create(admin: &Admin) -> Wish {
         row_retention_ms: None,
         rows: Rows::All,
         envelope: Envelope::None,
+        rebuild: None,
     };
     Wish {
         topic: "t".into(),

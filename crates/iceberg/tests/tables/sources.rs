@@ -3,18 +3,18 @@
 use super::latest::{offsets, scene};
 use super::*;
 
-async fn of_debezium() -> Scene {
+pub(crate) async fn of_debezium() -> Scene {
     let mut scene = scene().await;
     (scene.wish.settings.mode, scene.wish.settings.envelope) = (Mode::Schema, Envelope::Debezium);
     scene
 }
 
 /// A word such as `n:int32` is an optional column, one with `=` has a default, and one with `!` is required.
-fn row(columns: &str) -> Value {
+pub(crate) fn row(columns: &str) -> Value {
     let column = |word: &str| {
         let (name, kind) = word.trim_end_matches(['=', '!']).split_once(':').unwrap();
         let default = word.ends_with('=').then_some(1);
-        json!({"field": name, "type": kind, "optional": !word.ends_with('!'), "default": default, "items": {"type": "double"}})
+        json!({"field": name, "type": kind, "optional": !word.ends_with('!'), "default": default})
     };
     json!({"type": "struct", "name": "shop.Value", "fields": Value::from_iter(columns.split(' ').map(column))})
 }
@@ -38,7 +38,7 @@ fn insertion(columns: &str) -> Record {
 }
 
 /// Expects a pause, after which the table can go on with the columns of each record.
-async fn expect_pause(scene: &mut Scene, why: &str) {
+pub(crate) async fn expect_pause(scene: &mut Scene, why: &str) {
     let found = scene.pause().await;
     assert!(found.contains(why), "{found}");
     scene.wish.settings.errors = Errors::Continue;
@@ -99,31 +99,6 @@ async fn a_converter_that_replaces_nulls_pauses_the_table_if_a_column_has_a_defa
     }
     scene.send(change("a:int32=", Some("false"))).await;
     expect_pause(&mut scene, "offset 3 of partition 0: Connect writes the default of a").await;
-}
-
-#[tokio::test]
-async fn a_null_array_pauses_the_table_if_the_update_lacks_the_old_row() {
-    let (mut scene, row) = (of_debezium().await, row("a:int32 v:array"));
-    for payload in [
-        json!({"op": "c", "after": {}}),
-        json!({"op": "u", "after": {"v": [0.5]}}),
-        json!({"op": "u", "before": {}, "after": {}}),
-        json!({"op": "u", "after": {"a": 1}}),
-    ] {
-        scene.send(event(&row, payload)).await;
-    }
-    expect_pause(&mut scene, "offset 3 of partition 0: v is null, or too large").await;
-}
-
-#[tokio::test]
-async fn an_interval_that_may_have_months_pauses_the_table() {
-    let (mut scene, mut row) = (of_debezium().await, row("a:int64 wait:int64"));
-    row["fields"][1]["name"] = "io.debezium.time.MicroDuration".into();
-    for days in [None, Some(30), Some(-31)] {
-        let micros = days.map(|days: i64| days * 86_400_000_000);
-        scene.send(event(&row, json!({"op": "c", "after": {"a": i64::MAX, "wait": micros}}))).await;
-    }
-    expect_pause(&mut scene, "offset 2 of partition 0: wait may have months").await;
 }
 
 #[tokio::test]

@@ -122,17 +122,6 @@ impl Avro {
         self.fields_in(outer).filter(is_filled).map(|field| field.name.as_str()).collect()
     }
 
-    /// See [`Schema::fields_of_type`](crate::Schema::fields_of_type).
-    pub(crate) fn fields_of_type(&self, outer: &str, name: &str) -> Vec<String> {
-        let is_named = |index: usize| {
-            let own = self.types[index].notes.properties.get("connect.name");
-            own.and_then(|own| own.as_str()) == Some(name)
-        };
-        let has_it =
-            |field: &&super::Field| self.alternatives(field.index).into_iter().any(is_named);
-        self.fields_in(outer).filter(has_it).map(|field| field.name.clone()).collect()
-    }
-
     /// The fields of the records in the field `outer`.
     fn fields_in(&self, outer: &str) -> impl Iterator<Item = &super::Field> {
         let fields = |index: usize| match &self.types[index].kind {

@@ -14,7 +14,9 @@ use super::dispatch::RequestContext;
 use super::handlers::group_caller::caller;
 use super::handlers::share_group_offsets::hidden_topics;
 use super::metrics::{clients, topic_bytes};
-use super::{backup, changes, copies, deleted, events, jobs, keys, queues, registry, usage};
+use super::{
+    backup, changes, copies, deleted, events, jobs, keys, queues, registry, tables, usage,
+};
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::replicas::{losses, space, tier};
@@ -37,6 +39,9 @@ pub(crate) async fn serve(
         Call::Losses(query) => Ok(serde_json::json!(Box::pin(losses(cx, query)).await).to_string()),
         Call::Jobs => Ok(serde_json::json!(jobs::shown(cx)).to_string()),
         Call::Table(topic) => Ok(serde_json::json!(jobs::of_table(cx, topic)).to_string()),
+        Call::TableVersion(topic) => {
+            Ok(serde_json::json!(Box::pin(tables::contents(broker, topic)).await).to_string())
+        }
         Call::Usage(topic) => Box::pin(usage::serve(cx, topic)).await,
         Call::Events(query) => Box::pin(events::serve(cx, query)).await,
         Call::Forecast => Box::pin(events::forecast(cx)).await,

@@ -8,9 +8,11 @@ use std::sync::Arc;
 
 use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_extensions::jobs::{self, JobStatus, State};
-use kalda_extensions::tables::{BEHIND_MS_MAX, LOCATIONS, MODE, Settings};
+use kalda_extensions::tables::{BEHIND_MS_MAX, LOCATIONS, MODE, Name, Rows, Settings, TABLE};
 use kalda_filter::Filter;
-use kalda_iceberg::{BadRows, Error, NO_SCHEMA, OpenTransaction, Warehouse, Wish, missing};
+use kalda_iceberg::{
+    BadRows, Contents, Error, NO_SCHEMA, OpenTransaction, Warehouse, Wish, missing,
+};
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigMap, ConfigResource, Image, TopicImage, VIEW_FILTER};
 use kalda_model::BrokerId;
@@ -51,6 +53,7 @@ pub(crate) struct Written {
     pub(crate) lag: Option<i64>,
     pub(crate) open_transaction: Option<OpenTransaction>,
     pub(crate) bad_rows: BadRows,
+    pub(crate) is_rebuilding: bool,
     /// The latest error, and since when turns fail.
     pub(crate) failure: Option<(Error, i64)>,
 }
@@ -157,6 +160,9 @@ fn failed_if(has_failed: bool) -> State {
 impl Written {
     fn status(&self, now_ms: i64) -> (State, String) {
         let ((state, mut detail), bad) = (self.progress(now_ms), &self.bad_rows);
+        if self.is_rebuilding {
+            detail += "; readers see the rows from before its rebuild";
+        }
         if bad.count > 0 {
             detail += &format!("; bad rows: {}, the last because {}", bad.count, bad.reason);
         }
@@ -179,6 +185,16 @@ impl Written {
             }
             (None, None) => (state, "begins".to_owned()),
             (None, Some(0)) => match self.open_transaction {
+                None if self.is_rebuilding => (
+                    state,
+                    format!(
+                        "waits for the end of the connector's snapshot, or for `kalda table rebuild {} --finish`",
+                        self.wish.topic
+                    ),
+                ),
+                None if self.wish.settings.rows == Rows::Latest => {
+                    (state, format!("has applied all records of {} s ago", age_ms / 1000))
+                }
                 None => (state, format!("has all records of {} s ago", age_ms / 1000)),
                 Some(OpenTransaction { partition, offset, first_ms, last_ms }) => (
                     failed_if(last_ms - first_ms > BEHIND_MS_MAX),
@@ -193,6 +209,25 @@ impl Written {
             }
         }
     }
+}
+
+/// The current version of a topic's table, also with `iceberg.mode=off`.
+pub(super) async fn contents(broker: &Broker, topic: &str) -> Result<Contents, String> {
+    let image = broker.node.image();
+    let id = image.topics.by_name(topic).ok_or_else(|| format!("There is no topic {topic}"))?.id;
+    let name = Name::of(topic, image.configs.value(&ConfigResource::topic(topic), TABLE));
+    let found = async {
+        match broker.tables.warehouse(&broker.node, false)?.zip(name) {
+            Some((warehouse, name)) => warehouse.contents(&name, &id.to_string()).await,
+            None => Ok(None),
+        }
+    };
+    // The cause can name what this user may not see.
+    let found = found.await.map_err(|error: Error| {
+        tracing::warn!("the table of {topic} cannot be loaded: {error}");
+        format!("The table cannot be loaded. The log of broker {} says why", broker.node.id)
+    });
+    found?.ok_or_else(|| format!("{topic} has no table. Its setting {MODE} writes one"))
 }
 
 /// The state of an erasure in the tables of a topic, if the store has any. They stay after `iceberg.mode=off`.

@@ -110,6 +110,7 @@ fn has_work(broker: &Broker, mut ended: impl FnMut(Wish)) -> bool {
             lag: None,
             open_transaction: None,
             bad_rows: BadRows::default(),
+            is_rebuilding: false,
             failure: None,
         });
     }
@@ -221,11 +222,12 @@ async fn turn(broker: &Broker, notes: &mpsc::Sender<Note>, writer: &Writer, wish
     let outcome = outcome.await;
     let now_ms = now_ms(broker);
     change(&|it| (it.bad_rows, it.is_in_turn) = (writer.bad_rows(wish), false));
+    change(&|it| it.is_rebuilding = writer.is_rebuilding(wish));
     change(&|it| match &outcome {
         Ok(progress) => {
             (it.lag, it.failure) = (Some(progress.lag), None);
             it.open_transaction = writer.open_transaction(wish);
-            if progress.lag == 0 {
+            if progress.lag == 0 && !it.is_rebuilding {
                 it.complete_ms = begun_ms;
             }
             if progress.lag > 0 || writer.has_old_rows(wish) {

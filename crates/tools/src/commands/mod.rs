@@ -33,6 +33,7 @@ pub mod secure;
 pub mod secure;
 mod settings;
 mod store;
+mod table;
 mod top;
 mod topic;
 mod tree;
@@ -82,6 +83,7 @@ static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(|| {
         schema::command(),
         secure::command(),
         store::command(),
+        table::command(),
         top::command(),
         topic::command(),
         user::command(),

@@ -72,6 +72,7 @@ pub(super) static INTERNAL: &[ConfigKey] = &[
     topic("iceberg.errors", String, Some("keep"), OneOf(&["keep", "pause", "continue"]), &[], "Whether a value that does not decode stays in the table as bytes, or pauses the table. With continue, the table also goes on after a schema with too many columns or deleted records. A setting of Kalda."),
     topic("iceberg.locations", List, None, Any, &[], "The URLs of the tables of this topic and of its views. Brokers set it. Remove it only to give up a table that is lost."),
     topic("iceberg.mode", String, Some("off"), OneOf(&["off", "bytes", "text", "schema"]), &[], "Whether the topic is also written to an Iceberg table, and what that has of each value. A setting of Kalda."),
+    topic("iceberg.rebuild", String, None, Any, &[], "The offsets from which the table was last rebuilt. `kalda table rebuild` sets it. Removing it cancels a rebuild that has not finished. A setting of Kalda."),
     topic("iceberg.retention.ms", Long, Some("-1"), AtLeast(-1), &[], "How long a row stays in the table after its timestamp. With -1, it stays for ever. A setting of Kalda."),
     topic("iceberg.rows", String, Some("all"), OneOf(&["all", "latest"]), &[], "Whether the table has a row for each record, or only the latest one of each key. A setting of Kalda."),
     topic("iceberg.snapshot.retention.ms", Long, Some("3600000"), AtLeast(1000), &[], "How long a snapshot of the table stays readable after the next one. A setting of Kalda."),

@@ -35,7 +35,7 @@ static ZONE: LazyLock<Regex> = LazyLock::new(|| {
 
 /// How a file writes its values, as far as the user has said it.
 #[derive(Clone, Default)]
-pub(super) struct Notation {
+pub(in crate::commands) struct Notation {
     decimal_sign: Option<char>,
     order: Option<Order>,
     /// As in RFC 3339.
@@ -60,7 +60,7 @@ struct Moment {
 }
 
 impl Notation {
-    pub(super) fn of(parsed: &Parsed) -> Outcome<Self> {
+    pub(in crate::commands) fn of(parsed: &Parsed) -> Outcome<Self> {
         let zone = parsed.value("zone")?.map(|text| {
             zone(text).ok_or_else(|| Failure::usage("--zone takes UTC or an offset such as +01:00"))
         });
@@ -84,7 +84,11 @@ impl Notation {
     }
 
     /// The JSON of a cell, or `None` to leave its field out. An error continues a sentence about the cell.
-    pub(super) fn json(&self, cell: &str, slot: &Slot) -> Result<Option<String>, String> {
+    pub(in crate::commands) fn json(
+        &self,
+        cell: &str,
+        slot: &Slot,
+    ) -> Result<Option<String>, String> {
         let mut json = Vec::new();
         self.write(cell, slot, &mut json)?;
         Ok(String::from_utf8(json).ok().filter(|json| !json.is_empty()))
@@ -124,6 +128,10 @@ impl Notation {
             ));
         }
         Err(cause.unwrap_or_else(|| "is a value, but the schema takes only null".to_owned()))
+    }
+
+    pub(in crate::commands) fn has_decimal_comma(&self) -> bool {
+        self.decimal_sign == Some(',')
     }
 
     /// Whether a cell is the text of `--null-cell`.

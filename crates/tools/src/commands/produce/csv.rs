@@ -17,7 +17,7 @@ const NAMES_LINE: &str = "If the names are in a later line, add --names-line wit
 const NO_NAMES: &str = "If the file has no names, add --columns NAME,NAME";
 
 #[derive(Clone, Default)]
-pub(super) struct Csv {
+pub(in crate::commands) struct Csv {
     separator: Option<u8>,
     names_line: Option<u64>,
     /// The names that the user gives, if any.
@@ -47,7 +47,7 @@ struct Column {
 }
 
 impl Csv {
-    pub(super) fn of(parsed: &Parsed) -> Outcome<Self> {
+    pub(in crate::commands) fn of(parsed: &Parsed) -> Outcome<Self> {
         let list = |name| {
             parsed
                 .values(name)
@@ -156,14 +156,8 @@ impl Csv {
         fields.into_iter().map(column).collect()
     }
 
-    /// The schema's spelling of a name: `Order ID` is `order_id` or `orderId`, if only one field looks like it.
     fn field<'a>(&'a self, name: &'a str) -> &'a str {
-        let letters = |name: &str| name.to_lowercase().replace([' ', '_', '-'], "");
-        let fields = self.schema.iter().flat_map(Writer::fields);
-        match Vec::from_iter(fields.filter(|it| letters(it) == letters(name)))[..] {
-            [only] if !letters(name).is_empty() => only,
-            _ => name,
-        }
+        spelling_among(name, self.schema.iter().flat_map(Writer::fields))
     }
 
     fn slot(&self, name: &str) -> Result<Slot, String> {
@@ -239,6 +233,18 @@ impl Csv {
         }
         object.push(b'}');
         Ok(object)
+    }
+}
+
+/// `Order ID` is `order_id` or `orderId`, if only one of the `fields` looks like it.
+pub(in crate::commands) fn spelling_among<'a>(
+    name: &'a str,
+    fields: impl Iterator<Item = &'a str>,
+) -> &'a str {
+    let letters = |name: &str| name.to_lowercase().replace([' ', '_', '-'], "");
+    match Vec::from_iter(fields.filter(|it| letters(it) == letters(name)))[..] {
+        [only] if !letters(name).is_empty() => only,
+        _ => name,
     }
 }
 

@@ -13,8 +13,9 @@ use tokio::sync::mpsc;
 
 use super::csv::Csv;
 use crate::csv_file::line_breaks;
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 use crate::input::unreadable;
+use crate::options::Parsed;
 
 /// How many blocks may wait.
 const WAITING_MAX: usize = 2;
@@ -22,28 +23,28 @@ const BUFFER_BYTES: usize = 256 * 1024;
 
 /// How the input is divided.
 #[derive(Clone)]
-pub(super) struct Layout {
+pub(in crate::commands) struct Layout {
     /// It is not empty.
-    pub(super) delimiter: Vec<u8>,
-    pub(super) csv: Option<Csv>,
+    pub(in crate::commands) delimiter: Vec<u8>,
+    pub(in crate::commands) csv: Option<Csv>,
     /// Text is converted to UTF-8, and loses its byte order mark. Other input stays as it is.
-    pub(super) is_text: bool,
+    pub(in crate::commands) is_text: bool,
     /// That of a text without a byte order mark.
-    pub(super) encoding: Option<&'static Encoding>,
+    pub(in crate::commands) encoding: Option<&'static Encoding>,
 }
 
 /// The input for one record, or what is wrong with it.
-pub(super) struct Piece {
+pub(in crate::commands) struct Piece {
     /// The line in which it begins.
-    pub(super) line: u64,
-    pub(super) content: Result<Bytes, String>,
+    pub(in crate::commands) line: u64,
+    pub(in crate::commands) content: Result<Bytes, String>,
 }
 
 /// Takes a piece, and returns whether more are wanted.
 pub(super) type Sink<'a> = &'a mut dyn FnMut(Piece) -> bool;
 
 /// The pieces of one read, or why it has failed.
-pub(super) type Block = io::Result<Vec<Piece>>;
+pub(in crate::commands) type Block = io::Result<Vec<Piece>>;
 
 /// Collects pieces, because waking another thread costs more than a line.
 struct Outlet {
@@ -72,7 +73,7 @@ impl Read for Passing<'_> {
 
 impl Layout {
     /// Opens a file, or the standard input without one.
-    pub(super) fn open(self, path: Option<&str>) -> Outcome<mpsc::Receiver<Block>> {
+    pub(in crate::commands) fn open(self, path: Option<&str>) -> Outcome<mpsc::Receiver<Block>> {
         let mut input: Box<dyn Read + Send> = match path {
             Some(path) => Box::new(File::open(path).map_err(|error| unreadable(path, &error))?),
             None => Box::new(io::stdin()),
@@ -108,6 +109,14 @@ impl Layout {
         });
         Ok(blocks)
     }
+}
+
+pub(in crate::commands) fn encoding(parsed: &Parsed) -> Outcome<Option<&'static Encoding>> {
+    let find = |name: &str| {
+        Encoding::for_label(name.as_bytes())
+            .ok_or_else(|| Failure::usage(format!("--encoding {name} is unknown")))
+    };
+    parsed.value("encoding")?.map(find).transpose()
 }
 
 /// The pieces of one read share their memory.

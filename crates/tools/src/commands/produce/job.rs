@@ -3,14 +3,13 @@
 use std::io::{IsTerminal as _, Write as _};
 
 use bytes::Bytes;
-use encoding_rs::Encoding;
 use kalda_client::Record;
 use kalda_inspect::schemas::Side;
 use kalda_operations::placement::KeyPlacement;
 
 use super::cells::Notation;
 use super::csv::Csv;
-use super::input::{Layout, Piece};
+use super::input::{self, Layout, Piece};
 use super::{json, key};
 use crate::commands::consume::unescape;
 use crate::commands::topic::expiry::Expiry;
@@ -68,17 +67,13 @@ impl Job {
         if delimiter.is_empty() || key_delimiter.as_ref().is_some_and(Vec::is_empty) {
             return Err(Failure::usage("a delimiter needs at least one character"));
         }
-        let encoding = parsed.value("encoding")?.map(|name| {
-            Encoding::for_label(name.as_bytes())
-                .ok_or_else(|| Failure::usage(format!("--encoding {name} is unknown")))
-        });
         Ok(Self {
             template,
             layout: Layout {
                 delimiter,
                 csv: parsed.has("csv").then(|| Csv::of(parsed)).transpose()?,
                 is_text: super::OF_TEXT.iter().any(|it| parsed.has(it)),
-                encoding: encoding.transpose()?,
+                encoding: input::encoding(parsed)?,
             },
             is_json: parsed.has("json"),
             keeps_partitions: parsed.has("keep-partitions"),

@@ -1,8 +1,8 @@
 //! `produce`: sends records from the standard input or from files, with kcat's options.
 
-mod cells;
-mod csv;
-mod input;
+pub(super) mod cells;
+pub(super) mod csv;
+pub(super) mod input;
 mod job;
 mod json;
 mod key;
