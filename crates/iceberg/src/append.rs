@@ -6,7 +6,7 @@ use std::io;
 use std::time::Duration;
 
 use kalda_client::admin::TopicRef;
-use kalda_client::{Client, ClientBuilder};
+use kalda_client::{Client, ClientBuilder, ConsumedRecord};
 use kalda_extensions::tables::{self, Settings};
 use kalda_inspect::schemas::Schemas;
 use parking_lot::Mutex;
@@ -428,18 +428,18 @@ impl Rows {
                 Ok(Some(records)) => records,
                 ended => return Ok(ended.err()),
             };
-            converter.read_ahead(&records);
-            for record in &records {
-                let position = self.positions.entry(record.partition.partition).or_default();
-                reading::check_follows(record, position)?;
-                if let Err(stop) = converter.add(record, index.of(table)).await {
-                    return Ok(Some(stop));
+            let mut rest = &records[..];
+            while !rest.is_empty() {
+                reading::check_follows(
+                    &rest[0],
+                    self.positions.entry(rest[0].partition.partition).or_default(),
+                )?;
+                match converter.add(rest, index.of(table)).await {
+                    Ok(count) => {
+                        self.on_added(rest.split_off(..count).expect("they were added"))?
+                    }
+                    Err(stop) => return Ok(Some(stop)),
                 }
-                self.count += 1;
-                let (next, epoch) =
-                    (Some(record.offset.0 + 1), Some(record.leader_epoch.0).filter(|it| *it >= 0));
-                *position =
-                    Position { next, epoch, last: Some((record.offset.0, record.timestamp)) };
                 if converter.is_full() {
                     converter.finish_file()?;
                 }
@@ -450,6 +450,23 @@ impl Rows {
             reading.on_read(&mut self.positions)?;
         }
         Ok(None)
+    }
+
+    fn on_added(&mut self, records: &[ConsumedRecord]) -> Result<()> {
+        self.count += records.len() as u64;
+        for of_one in
+            records.chunk_by(|one, next| one.partition.partition == next.partition.partition)
+        {
+            let position = self.positions.entry(of_one[0].partition.partition).or_default();
+            for record in of_one {
+                reading::check_follows(record, position)?;
+                let (next, epoch) =
+                    (Some(record.offset.0 + 1), Some(record.leader_epoch.0).filter(|it| *it >= 0));
+                *position =
+                    Position { next, epoch, last: Some((record.offset.0, record.timestamp)) };
+            }
+        }
+        Ok(())
     }
 
     async fn store(&mut self, converter: &mut Converter<'_>, table: &Table<'_>) -> Result<()> {

@@ -2,9 +2,11 @@
 
 use kalda_client::ConsumedRecord;
 use kalda_extensions::tables::{Envelope, Mode};
+use kalda_schemas::Format;
 use kalda_schemas::columns::{Cell, Cells, Field, Type};
 
 use crate::files::{Plan, Row};
+use crate::lookup::Found;
 use crate::schema::Schema;
 use crate::{Error, Result, Wish};
 
@@ -95,6 +97,17 @@ impl<'a> Head<'a> {
         let effect = if record.value.is_some() { Effect::Set } else { Effect::Delete };
         let (position, flaw, bytes, schema_id, type_name) = Default::default();
         Self { record, key_json, effect, position, flaw, bytes, schema_id, type_name }
+    }
+
+    /// For a value that is decoded with this schema, which it may have named.
+    pub(crate) fn with_schema(self, found: &Found, is_named: bool) -> Self {
+        // Binary data also decodes with a wrong schema, so a guess keeps the bytes.
+        let is_guess = !is_named && found.schema.format() != Format::Json;
+        Self {
+            bytes: self.record.value.as_deref().filter(|_| is_guess),
+            schema_id: found.number,
+            ..self
+        }
     }
 
     pub(crate) fn row(self) -> Row<'a> {

@@ -6,7 +6,6 @@
 //!
 //! <https://iceberg.apache.org/spec/>
 
-mod ahead;
 mod append;
 mod catalog;
 mod commit;

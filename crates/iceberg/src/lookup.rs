@@ -157,28 +157,39 @@ impl<'a> Lookup<'a> {
 
     /// The key as JSON, unless it is plain text or bytes.
     pub(crate) async fn key(&mut self, record: &ConsumedRecord) -> Result<Option<String>> {
-        let Some(key) = record.key.as_deref() else { return Ok(None) };
-        let Some(framed) = framed(record, key, Side::Key) else { return Ok(shown_json(key)) };
-        if self.has_key_subject.is_none() {
-            self.has_key_subject = Some(Box::pin(self.latest(Side::Key)).await?.is_some());
-        }
-        // A number of eight bytes begins like an id.
-        if self.has_key_subject == Some(false) {
-            return Ok(shown_json(key));
-        }
-        if !self.keys.contains_key(&framed.id) {
-            if self.keys.len() >= SCHEMAS_MAX {
-                self.keys.clear();
+        if let Some(Framed { id, .. }) =
+            record.key.as_deref().and_then(|key| framed(record, key, Side::Key))
+        {
+            if self.has_key_subject.is_none() {
+                self.has_key_subject = Some(Box::pin(self.latest(Side::Key)).await?.is_some());
             }
-            let schema = Box::pin(self.key_schema(framed.id)).await?;
-            if schema.is_some() {
-                Box::pin(self.check_key_defaults(framed.id)).await?;
+            if self.has_key_subject == Some(true) && !self.keys.contains_key(&id) {
+                if self.keys.len() >= SCHEMAS_MAX {
+                    self.keys.clear();
+                }
+                let schema = Box::pin(self.key_schema(id)).await?;
+                if schema.is_some() {
+                    Box::pin(self.check_key_defaults(id)).await?;
+                }
+                self.keys.insert(id, schema);
             }
-            self.keys.insert(framed.id, schema);
         }
-        let schema = self.keys[&framed.id].as_ref();
-        let json = schema.and_then(|schema| schema.json(framed.position, framed.data));
-        Ok(json.or_else(|| shown_json(key)))
+        Ok(self.known_key(record).expect("the registry has been asked"))
+    }
+
+    /// The same, or `None` if that needs the registry.
+    pub(crate) fn known_key(&self, record: &ConsumedRecord) -> Option<Option<String>> {
+        let Some(key) = record.key.as_deref() else { return Some(None) };
+        let json = match framed(record, key, Side::Key) {
+            // A number of eight bytes begins like an id.
+            Some(framed) if self.has_key_subject? => self
+                .keys
+                .get(&framed.id)?
+                .as_ref()
+                .and_then(|schema| schema.json(framed.position, framed.data)),
+            _ => None,
+        };
+        Some(json.or_else(|| shown_json(key)))
     }
 
     /// What the missing fields of the keys stand for.

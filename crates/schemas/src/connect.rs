@@ -35,11 +35,17 @@ pub struct SelfDescribed<'a> {
 pub struct ConnectSchema(Value);
 
 impl<'a> SelfDescribed<'a> {
+    /// The converter always begins in the same way, so other JSON is not parsed twice.
+    #[must_use]
+    #[inline]
+    pub fn may_be(data: &[u8]) -> bool {
+        data.starts_with(BEGINNING)
+    }
+
     /// `None` if the converter has not written the data, or without `schemas.enable`.
     #[must_use]
     pub fn read(data: &'a [u8]) -> Option<Self> {
-        // The converter always begins in this way, so other JSON is not parsed twice.
-        let text = data.starts_with(BEGINNING).then(|| kalda_json::utf8(data))??;
+        let text = Self::may_be(data).then(|| kalda_json::utf8(data))??;
         let (mut schema, mut payload) = (None, None);
         for part in kalda_json::parts(text).ok()? {
             match part.name.as_deref()? {

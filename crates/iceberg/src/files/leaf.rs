@@ -63,6 +63,7 @@ impl Leaf {
     }
 
     /// Adds a place without a value. Returns the memory that this takes, as the next two do.
+    #[inline]
     pub(super) fn skip(&mut self, at: Levels) -> usize {
         self.definitions.push(at.definition);
         if self.highest.repetition > 0 {
@@ -72,6 +73,7 @@ impl Leaf {
     }
 
     /// `bytes` begins with those of the cell, and loses them.
+    #[inline(always)]
     pub(super) fn add(&mut self, repetition: i16, cell: Cell, bytes: &mut &[u8]) -> usize {
         let levels = self.skip(Levels { repetition, ..self.highest });
         match (&mut self.values, cell) {
@@ -92,6 +94,24 @@ impl Leaf {
             _ => unreachable!("the schema has a column for the type of each cell"),
         }
         levels + size_of::<i64>()
+    }
+
+    /// Moves the values of another leaf of the same column here.
+    pub(super) fn append(&mut self, other: &mut Self) {
+        self.definitions.append(&mut other.definitions);
+        self.repetitions.append(&mut other.repetitions);
+        match (&mut self.values, &mut other.values) {
+            (Values::Flags(all), Values::Flags(new)) => all.append(new),
+            (Values::Ints(all), Values::Ints(new)) => all.append(new),
+            (Values::Longs(all), Values::Longs(new)) => all.append(new),
+            (Values::Floats(all), Values::Floats(new)) => all.append(new),
+            (Values::Doubles(all), Values::Doubles(new)) => all.append(new),
+            (Values::Bytes(all, ends, _), Values::Bytes(new, new_ends, _)) => {
+                ends.extend(new_ends.drain(..).map(|end| all.len() + end));
+                all.append(new);
+            }
+            _ => unreachable!("both leaves have the same column"),
+        }
     }
 
     /// Reads the next rows of a file, and adds those whose place in `kept` is true.

@@ -37,6 +37,22 @@ pub(crate) struct NewFile {
     leaves: Vec<Leaf>,
     /// The memory that the leaves use.
     buffered: usize,
+    /// Empty ones, whose memory is used again.
+    batches: Vec<Batch>,
+}
+
+/// Rows for a [`NewFile`], which another thread collects.
+pub(crate) struct Batch {
+    leaves: Vec<Leaf>,
+    /// The memory that they use.
+    pub(crate) bytes: usize,
+}
+
+impl Batch {
+    /// See [`NewFile::add`].
+    pub(crate) fn add(&mut self, plan: &Plan, cells: &Cells) {
+        self.bytes += plan.shred(cells, &mut self.leaves);
+    }
 }
 
 /// A file that is not stored yet.
@@ -65,8 +81,25 @@ impl NewFile {
         }
 
         let writer = SerializedFileWriter::new(Vec::new(), message, Arc::new(properties.build()))?;
-        let leaves = writer.schema_descr().columns().iter().map(|it| Leaf::new(it));
-        Ok(Self { leaves: leaves.collect::<Result<_>>()?, writer, buffered: 0 })
+        Ok(Self {
+            leaves: leaves(writer.schema_descr())?,
+            writer,
+            buffered: 0,
+            batches: Vec::new(),
+        })
+    }
+
+    pub(crate) fn batch(&mut self) -> Result<Batch> {
+        let new = || Ok(Batch { leaves: leaves(self.writer.schema_descr())?, bytes: 0 });
+        self.batches.pop().map_or_else(new, Ok)
+    }
+
+    /// Adds the rows of one of its batches.
+    pub(crate) fn append(&mut self, mut batch: Batch) -> Result<()> {
+        self.leaves.iter_mut().zip(&mut batch.leaves).for_each(|(own, new)| own.append(new));
+        let bytes = std::mem::take(&mut batch.bytes);
+        self.batches.push(batch);
+        self.on_added(bytes)
     }
 
     /// Adds a row. `plan` is for the schema of this file, and for the fields of the cells.
@@ -117,6 +150,10 @@ impl NewFile {
         group.close()?;
         Ok(())
     }
+}
+
+fn leaves(schema: &SchemaDescriptor) -> Result<Vec<Leaf>> {
+    schema.columns().iter().map(|column| Leaf::new(column)).collect()
 }
 
 /// The crate `parquet` declares `IEEE_754_TOTAL_ORDER` for floats, and has no option for the older order. Readers that

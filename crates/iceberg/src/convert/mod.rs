@@ -1,5 +1,7 @@
 //! Turns records into rows. A record whose value does not decode becomes a row with its bytes and the reason.
 
+mod runs;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -7,9 +9,8 @@ use kalda_client::ConsumedRecord;
 use kalda_extensions::tables::{Errors, Mode, Rows};
 use kalda_inspect::schemas::Schemas;
 use kalda_schemas::columns::{Cell, Cells, Columns, Type};
-use kalda_schemas::{Format, Framed, SchemaId, SelfDescribed, Side};
+use kalda_schemas::{Framed, SchemaId, SelfDescribed, Side};
 
-use crate::ahead::Ahead;
 use crate::files::{Finished, NewFile, Plan};
 use crate::head::{Effect, Head, Own};
 use crate::index::Indexed;
@@ -59,8 +60,8 @@ pub(crate) struct Converter<'a> {
     plans: BTreeMap<(SchemaId, usize), Result<Planned, String>>,
     /// The id in the last value, and its schema. The next values probably have the same.
     last: Option<(Option<SchemaId>, Arc<Found>)>,
-    /// Values that have been decoded with that schema.
-    ahead: Option<(SchemaId, Ahead)>,
+    /// The most records that the next run tries.
+    run_max: usize,
     cells: Cells,
     /// The values of an envelope.
     event: Cells,
@@ -116,7 +117,7 @@ impl<'a> Converter<'a> {
             plain,
             plans,
             last: None,
-            ahead: None,
+            run_max: usize::MAX,
             cells,
             event,
         })
@@ -137,26 +138,19 @@ impl<'a> Converter<'a> {
         }
     }
 
-    /// Prepares the records that [`add`](Self::add) gets next.
-    pub(crate) fn read_ahead(&mut self, records: &[ConsumedRecord]) {
-        let (last, plans) = (self.last.as_ref(), &self.plans);
-        let last = last.filter(|_| self.own != Own::Event);
-        self.ahead = last.map(|(id, found)| {
-            let decode = |record: &ConsumedRecord, cells: &mut Cells| {
-                let value = record.value.as_deref()?;
-                let framed = lookup::framed(record, value, Side::Value);
-                let has_the_schema = framed.map(|framed| framed.id) == *id;
-                let (message, data) =
-                    has_the_schema.then(|| message_of(found, framed, value))??;
-                let Planned { columns, .. } = plans.get(&(found.id, message))?.as_ref().ok()?;
-                found.schema.read_cells(columns, data, cells).ok()
-            };
-            (found.id, Ahead::of(records, decode))
-        });
+    /// Adds the rows of one or more of the first records, and returns their number. After an error, it has added nothing.
+    pub(crate) async fn add(
+        &mut self,
+        records: &[ConsumedRecord],
+        table: Indexed<'_>,
+    ) -> Result<usize> {
+        match self.add_run(records)? {
+            0 => self.add_one(&records[0], table).await.map(|()| 1),
+            count => Ok(count),
+        }
     }
 
-    /// Adds the row of a record. After an error, it has added nothing.
-    pub(crate) async fn add(&mut self, record: &ConsumedRecord, table: Indexed<'_>) -> Result<()> {
+    async fn add_one(&mut self, record: &ConsumedRecord, table: Indexed<'_>) -> Result<()> {
         let (settings, value) = (&self.wish.settings, record.value.as_deref());
         let key_json = self.key_json(record).await?;
         let mut head = Head::of(record, key_json.as_deref());
@@ -314,9 +308,7 @@ impl<'a> Converter<'a> {
         let Some(message) = message_of(&found, framed, value) else {
             return Ok(Err(Flaw::Value(format!("{} lacks the message of the value", found.name))));
         };
-        // Binary data also decodes with a wrong schema, so a guess keeps the bytes.
-        let is_guess = framed.is_none() && found.schema.format() != Format::Json;
-        let mut own = Head { bytes: is_guess.then_some(value), schema_id: found.number, ..*head };
+        let mut own = head.with_schema(&found, framed.is_some());
         let added = self.add_message(&mut own, &found, message, table);
         (head.effect, head.position, self.last) = (own.effect, own.position, Some((id, found)));
         added
@@ -375,10 +367,7 @@ impl<'a> Converter<'a> {
         let is_of_connect = found.is_brought && self.wish.settings.rows == Rows::Latest;
         if row.is_none() && deleted.is_none() && !is_of_connect {
             head.begin(self.own, &mut self.cells);
-            let ahead = self.ahead.as_mut().filter(|(decoded_with, _)| decoded_with == id);
-            if !ahead.is_some_and(|(_, ahead)| ahead.take(head.record, &mut self.cells)) {
-                schema.read_cells(columns, data, &mut self.cells).map_err(unfit)?;
-            }
+            schema.read_cells(columns, data, &mut self.cells).map_err(unfit)?;
             return plan.check_size(&self.cells).map(|()| (head.effect, None)).map_err(unfit);
         }
         let values = if row.is_some() {
@@ -417,8 +406,6 @@ impl<'a> Converter<'a> {
 
     /// Gives the table the columns of a message. The inner error says why they do not fit.
     fn plan(&mut self, found: &Found, message: usize) -> Result<Result<Planned, String>> {
-        // The decoded values may belong to columns that change now.
-        self.ahead = None;
         let columns = found.schema.mixed_columns(message, |fields| self.schema.early_paths(fields));
         let grown = columns.and_then(|columns| {
             let all = &columns.fields[..];
