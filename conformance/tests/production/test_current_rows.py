@@ -56,7 +56,7 @@ class Source:
 
         def is_equal() -> bool:
             jobs = self.production.attempt("jobs").stdout
-            if not re.search(f"kalda.{name}.*has applied all records", jobs):
+            if not re.search(f"kalda.{name}.*has (applied )?all records", jobs):
                 return False
             return sorted(call(*reader, f"s3://{BUCKET}/tables/kalda/{name}", site.s3_endpoint, "cents").splitlines()) == wanted
 

@@ -47,8 +47,8 @@ pub struct Decision {
     pub after: Option<Offset>,
     /// Why groups rebalance. The shard takes these before it returns the decision.
     pub(crate) causes: Vec<Cause>,
-    /// Why members that waited are refused. The shard takes these too.
-    pub(crate) refusals: Vec<Event>,
+    /// What has happened to members without a rebalance. The shard takes these too.
+    pub(crate) events: Vec<Event>,
 }
 
 /// The outcome of a transaction. The server writes a marker to each partition, and retries until

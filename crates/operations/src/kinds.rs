@@ -1,7 +1,9 @@
 //! What kind each topic is, and which changes make sense for that kind. The brokers still decide.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use kalda_client::Connection;
 use kalda_client::admin::Operation;
 use kalda_client::{Admin, Error, Result};
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
@@ -83,15 +85,21 @@ pub async fn of(admin: &Admin, topic: &str) -> Result<Kind> {
 /// # Errors
 /// The cluster refuses, or does not respond.
 pub async fn all(admin: &Admin) -> Result<BTreeMap<String, Kind>> {
-    match all_from_one_broker(admin).await {
-        // That broker may have just been fenced.
-        Err(Error::Disconnected { .. }) => all_from_one_broker(admin).await,
-        kinds => kinds,
+    let mut kinds = all_from(admin.random_connection().await).await;
+    // The cluster may still list a broker that has just died.
+    if matches!(kinds, Err(Error::Disconnected { .. })) {
+        for node in admin.nodes().await? {
+            kinds = all_from(admin.connection(node.id).await).await;
+            if !matches!(kinds, Err(Error::Disconnected { .. })) {
+                break;
+            }
+        }
     }
+    kinds
 }
 
-async fn all_from_one_broker(admin: &Admin) -> Result<BTreeMap<String, Kind>> {
-    let broker = admin.random_connection().await?;
+async fn all_from(broker: Result<Arc<Connection>>) -> Result<BTreeMap<String, Kind>> {
+    let broker = broker?;
     let request = MetadataRequest {
         topics: None,
         include_topic_authorized_operations: true,

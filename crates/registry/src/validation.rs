@@ -58,6 +58,12 @@ impl Registry {
         })
     }
 
+    /// Whether any subject has a schema with this id.
+    #[must_use]
+    pub fn has_id(&self, id: SchemaId) -> bool {
+        self.with_id(id).next().is_some()
+    }
+
     fn has_record(&self, Version { key, content, .. }: &Version, name: &str) -> bool {
         let parse = || content.parse(&self.imports(&key.subject, content)?);
         let names = content

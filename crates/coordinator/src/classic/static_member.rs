@@ -7,7 +7,7 @@ use super::group::{ClassicGroup, GroupState};
 use super::join::{Join, join_error};
 use super::sync::sync_error;
 use crate::decision::Turn;
-use crate::rebalances::{Reason, fenced};
+use crate::rebalances::{Reason, fenced, resumed};
 
 /// From this version on, the response can tell the leader to skip the assignment.
 const SKIP_ASSIGNMENT_SINCE: i16 = 9;
@@ -22,11 +22,19 @@ impl ClassicGroup {
         turn: &mut Turn<'_>,
     ) {
         let old_leader = self.leader.clone();
-        if let Some(old) = self.members.get(old_id)
-            && (old.waiting_join.is_some() || old.waiting_sync.is_some())
-        {
-            let instance_id = old.instance_id.as_deref().unwrap_or_default();
-            turn.out.refusals.push(fenced(&self.id, instance_id, old.actor(), join.caller.actor()));
+        if let Some(old) = self.members.get(old_id) {
+            let (caller, instance_id) =
+                (join.caller, old.instance_id.as_deref().unwrap_or_default());
+            if old.waiting_join.is_some() || old.waiting_sync.is_some() {
+                turn.out.events.push(fenced(&self.id, instance_id, old.actor(), caller.actor()));
+            } else if old.actor() == caller.actor() {
+                turn.out.events.extend(resumed(
+                    &self.id,
+                    caller,
+                    old.rebalance_timeout_ms,
+                    turn.now_ms(),
+                ));
+            }
         }
         self.rename_member(old_id, new_id, turn);
         self.update_member(join, new_id, turn);

@@ -16,6 +16,7 @@ use super::{ConsumerGroup, Draft, reconcile};
 use crate::decision::Turn;
 use crate::members;
 use crate::members::{MemberState, Partitions};
+use crate::rebalances::resumed;
 use crate::records::NAME_BYTES_MAX;
 use crate::refusal::{
     Refusal, check_instance, fenced, group_full, instance_fenced, instance_in_use, not_a_member,
@@ -95,6 +96,20 @@ impl ConsumerGroup {
         }
         let mut draft = upgraded.unwrap_or_else(|| Draft::new(id, &self.state));
         let owned = request.topic_partitions.as_deref().map(partitions);
+        let holder =
+            request.instance_id.as_deref().and_then(|instance| self.state.instance(instance));
+        // A consumer keeps its member id for as long as it lives.
+        if let Some(member) =
+            self.state.members.get(member_id).filter(|_| holder == Some(member_id))
+            && (request.member_epoch, member.current.epoch) == (JOIN, LEAVE_STATIC)
+        {
+            turn.out.events.extend(resumed(
+                id,
+                caller,
+                member.metadata.rebalance_timeout_ms,
+                turn.now_ms(),
+            ));
+        }
         if let Some(replaced) = admit(&request, owned.as_ref(), turn, &mut draft)? {
             self.deadlines.forget(&replaced);
         }

@@ -1,7 +1,10 @@
 //! Why a group rebalances, and the words for that. The protocols report a [`Cause`] with their decision.
 
-use kalda_extensions::events::trouble::{LEFT, REJOINED, SUBSCRIBED};
+use kalda_extensions::events::trouble::{LEFT, REJOINED, SILENT, SUBSCRIBED};
 use kalda_extensions::events::{Actor, Event, Kind, Subject, short, span};
+use kalda_model::MonotonicMs;
+
+use crate::request::Caller;
 
 /// How the Java client explains a LeaveGroup request after `max.poll.interval.ms` (KIP-800).
 const JAVA_POLL_TIMEOUT: &str = "consumer poll timeout has expired";
@@ -58,6 +61,23 @@ pub(crate) enum Reason {
     },
 }
 
+/// The event for a static member that takes its own place again. After a restart, it would have a new connection.
+pub(crate) fn resumed(
+    group: &str,
+    caller: &Caller,
+    interval_ms: i32,
+    now_ms: MonotonicMs,
+) -> Option<Event> {
+    (now_ms - caller.connected_ms >= interval_ms.into()).then(|| {
+        let text = format!(
+            "has joined again without a restart, so it has probably not polled within max.poll.interval.ms ({})",
+            span(interval_ms.into())
+        );
+        let event = Event::new(Kind::MemberRemoved, Subject::Group(group.to_owned()), "poll-timeout", &text);
+        event.by(caller.actor()).advising(POLL_REMEDY)
+    })
+}
+
 impl Reason {
     pub(crate) fn left(said: Option<&str>, interval_ms: i32) -> Self {
         match said.filter(|said| !said.is_empty()) {
@@ -73,8 +93,11 @@ impl Reason {
     /// The event for a member that this reason has cost its place.
     pub(super) fn removal(&self, group: &str, actor: Option<&Actor>) -> Option<Event> {
         let remedy = match self {
+            Self::Silent { .. } if actor.is_some_and(Actor::is_of_streams) => {
+                "Its process was killed, paused or cut off, or was closed: Kafka Streams leaves its group only if close() is told to."
+            }
             Self::Silent { is_static: false, setting, .. } => &format!(
-                "Its process was killed, paused or cut off. If it only pauses, raise {setting}."
+                "Its process was killed, paused or cut off, or did not close its consumer. If it only pauses, raise {setting}."
             ),
             Self::Silent { is_static: true, setting, .. } => &format!(
                 "Its process was stopped or cut off, or has exceeded max.poll.interval.ms. If it only restarts or pauses, raise {setting}."
@@ -117,7 +140,7 @@ impl Reason {
             }
             Self::Silent { timeout_ms, setting, .. } => {
                 let timeout = span((*timeout_ms).into());
-                ("session-timeout", format!("sent no heartbeat within {setting} ({timeout})"))
+                (SILENT, format!("sent no heartbeat within {setting} ({timeout})"))
             }
             Self::Late { interval_ms } => (
                 "rebalance-timeout",

@@ -18,7 +18,7 @@ use crate::request::Caller;
 use crate::shard::GroupShard;
 use members::Owners;
 
-pub(crate) use cause::{Cause, Reason};
+pub(crate) use cause::{Cause, Reason, resumed};
 pub(crate) use refusals::{Refused, fenced};
 
 /// How many members that have left a shard remembers.
@@ -98,7 +98,7 @@ impl GroupShard {
     /// Takes the causes out of a decision. Its records are not replayed yet, so the logged state is the old one.
     pub(crate) fn follow(&mut self, out: &mut Decision, caller: Option<&Caller>, cx: &Context<'_>) {
         self.rebalances.now_ms = cx.now_ms;
-        self.rebalances.events.append(&mut out.refusals);
+        self.rebalances.events.append(&mut out.events);
         for Cause { group, member, mut reason } in std::mem::take(&mut out.causes) {
             if let Some(caller) = caller {
                 reason = self.rebalances.refine(&group, reason, caller);

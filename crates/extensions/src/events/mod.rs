@@ -187,6 +187,12 @@ impl Actor {
         let [user, client_id, host] = [user, client_id, host.trim_start_matches('/')].map(short);
         Self { user, client_id, host }
     }
+
+    /// Whether it has the client id of a thread of Kafka Streams.
+    #[must_use]
+    pub fn is_of_streams(&self) -> bool {
+        self.client_id.contains("-StreamThread-")
+    }
 }
 
 /// The line in the log.

@@ -145,6 +145,21 @@ fn a_deployment_is_no_trouble_but_a_restart_loop_is() {
 }
 
 #[test]
+fn unrelated_faults_and_a_deployment_of_streams_do_not_add_up() {
+    let silent = |client_id: &str| Event {
+        cause: trouble::SILENT.to_owned(),
+        ..removal("g", "ann", client_id)
+    };
+    let refused = || Event { kind: Kind::MemberRefused, ..removal("g", "ann", "c") };
+    let found =
+        trouble_at(40, [(0, refused()), (10, refused()), (20, refused()), (30, silent("c"))]);
+    assert!(found[0].contains("keeps refusing members (3 times"), "{found:?}");
+    let of = |ids: [&str; 3]| trouble_at(40, (0..).step_by(10).zip(ids.map(silent))).len();
+    assert_eq!(of(["a-StreamThread-1", "b-StreamThread-1", "c-StreamThread-1"]), 0);
+    assert_eq!([of(["a-StreamThread-1"; 3]), of(["a", "b", "c"])], [1, 1]);
+}
+
+#[test]
 fn a_kind_of_a_later_release_can_be_read() {
     assert_eq!(serde_json::from_str::<Kind>(r#""Eclipse""#).unwrap(), Kind::Other);
 }

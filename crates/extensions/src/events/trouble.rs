@@ -1,9 +1,10 @@
 //! Finds what keeps happening, for `kalda doctor` and the alerts. Pure.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::recent::{EPISODE_MS, Row};
-use super::{Kind, Subject, span};
+use super::{Event, Kind, Subject, span};
 
 /// Older events are no trouble. A consumer with Kafka's defaults is removed at most every five minutes.
 const WINDOW_MS: i64 = 30 * 60_000;
@@ -20,6 +21,9 @@ pub const LEFT: &str = "left";
 pub const SUBSCRIBED: &str = "subscribed";
 /// The same for a member that joins again without a visible reason.
 pub const REJOINED: &str = "rejoined";
+
+/// The same for a member whose session has expired.
+pub const SILENT: &str = "session-timeout";
 
 /// The name of an alert.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -88,7 +92,7 @@ pub fn find<'a>(rows: impl IntoIterator<Item = &'a Row>, now_ms: i64) -> Vec<Tro
             rows.into_iter().partition(|row| row.event.kind == Kind::Rebalance);
         let (text, remedy) = match rule {
             Rule::HangingTransaction => hanging(&faults, now_ms),
-            _ => repeated(&faults, now_ms).or_else(|| restless(&rebalances, now_ms)),
+            _ => most_repeated(faults, now_ms).or_else(|| restless(&rebalances, now_ms)),
         }?;
         Some(Trouble { rule, subject: subject.clone(), text: format!("{subject} {text}"), remedy })
     };
@@ -99,6 +103,22 @@ pub fn find<'a>(rows: impl IntoIterator<Item = &'a Row>, now_ms: i64) -> Vec<Tro
 fn hanging(rows: &[&Row], now_ms: i64) -> Option<(String, String)> {
     let event = &rows.iter().find(|row| now_ms - row.last_ms < SILENCE_MS_MIN * 3 / 2)?.event;
     Some((format!("has a hanging transaction: {}", event.text), event.remedy.clone()))
+}
+
+/// Faults of different kinds need different remedies, so they do not add up.
+fn most_repeated(rows: Vec<&Row>, now_ms: i64) -> Option<(String, String)> {
+    let mut by_cause = BTreeMap::<_, Vec<&Row>>::new();
+    for row in rows {
+        let Event { kind, cause, actor, .. } = &row.event;
+        let cause = (*kind == Kind::MemberRemoved).then_some(&**cause);
+        // In a deployment of Kafka Streams, each instance falls silent once.
+        let instance =
+            actor.as_ref().filter(|actor| cause == Some(SILENT) && actor.is_of_streams());
+        by_cause.entry((*kind, cause, instance)).or_default().push(row);
+    }
+    let mut all = Vec::from_iter(by_cause.into_values());
+    all.sort_by_key(|rows| Reverse(rows.iter().map(|row| row.count).sum::<u64>()));
+    all.iter().find_map(|rows| repeated(rows, now_ms))
 }
 
 fn repeated(rows: &[&Row], now_ms: i64) -> Option<(String, String)> {

@@ -54,6 +54,8 @@ pub(super) struct Growth {
     logs: BTreeMap<(TopicId, i32), Measured>,
     /// The used bytes at the last look, and the growth that no log explains.
     other: Option<(u64, Measured)>,
+    /// The largest growth of those files between two looks, and when it was.
+    step: (f64, i64),
 }
 
 /// A count of bytes that grows, with its earlier values.
@@ -103,7 +105,15 @@ impl Growth {
         let mut other = Measured::new(now_ms, 0, 0);
         if let Some((used, known)) = self.other {
             other = known;
-            other.add(disk.used as f64 - used as f64 - of_logs, now_ms);
+            let mut added = disk.used as f64 - used as f64 - of_logs;
+            if now_ms - self.step.1 >= DAY_MS {
+                self.step = (0.0, now_ms);
+            }
+            // One new file is no rate, so the largest step of a day does not count.
+            if added > self.step.0 {
+                added = std::mem::replace(&mut self.step.0, added);
+            }
+            other.add(added, now_ms);
         }
         self.other = Some((disk.used, other));
         let [of_days, of_hour] = [0, 1].map(|period| self.forecast(disk, &other, period, now_ms));
@@ -262,7 +272,9 @@ mod tests {
     #[test]
     fn other_files_count_but_the_kept_logs_of_a_deleted_topic_do_not() {
         let forecast = after(24.0, |ms| (Vec::new(), log(ms, None).size));
-        assert_eq!((hours(&forecast), forecast.other_bytes / 1_000_000), (Some(96), 4_000));
+        assert_eq!((hours(&forecast), forecast.other_bytes.div_ceil(10_000_000)), (Some(96), 400));
+        let reserve = |ms| (Vec::new(), if ms > 0 { GB } else { 0 });
+        assert_eq!(hours(&after(0.6, reserve)), None);
         let large = Log { size: 3 * GB, ..log(0, None) };
         let deleted =
             |ms| if ms < HOUR_MS { (vec![large.clone()], 0) } else { (Vec::new(), 3 * GB) };

@@ -274,10 +274,11 @@ pub(crate) enum Ended {
 }
 
 /// Names the likely cause of a failed TLS handshake.
-fn explain_tls(error: &std::io::Error) -> String {
+fn explain_tls(error: &std::io::Error, protocol: impl std::fmt::Display) -> String {
     if kalda_security::tls::is_plaintext(error) {
-        return "the client did not use TLS: set security.protocol=SSL or SASL_SSL in the client"
-            .to_owned();
+        return format!(
+            "the client did not use TLS: set security.protocol={protocol} in the client"
+        );
     }
     kalda_security::tls::explain(error)
 }
@@ -433,7 +434,7 @@ impl Connection {
         self.peer.mid_frame.store(true, Ordering::Relaxed);
         let refused = |reason: String| Ended::Tls { listener: security.listener.clone(), reason };
         self.stream.handshake().await.map_err(|error| match error.kind() {
-            std::io::ErrorKind::InvalidData => refused(explain_tls(&error)),
+            std::io::ErrorKind::InvalidData => refused(explain_tls(&error, security.protocol)),
             _ => Ended::Io(error),
         })?;
         if !security.protocol.has_sasl() {

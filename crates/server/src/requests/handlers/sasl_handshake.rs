@@ -20,7 +20,8 @@ impl Handle for SaslHandshakeRequest {
             return SaslHandshakeResponse { error_code, mechanisms: Vec::new() };
         };
         let enabled = &login.security().mechanisms;
-        let mechanisms = enabled.iter().map(|it| it.mechanism.name().to_owned()).collect();
+        let mechanisms: Vec<String> =
+            enabled.iter().map(|it| it.mechanism.name().to_owned()).collect();
         let error = match login.select(&self.mechanism, cx.version > 0, &cx.broker.cluster) {
             Ok(()) => ErrorCode::None,
             Err(error) => {
@@ -28,7 +29,8 @@ impl Handle for SaslHandshakeRequest {
                 let text = format!(
                     "cannot use the SASL mechanism {mechanism} at listener {listener}: {error}"
                 );
-                cx.broker.node.note(cx.caller.refusal("sasl.mechanism", &text));
+                let remedy = format!("Its sasl.mechanism can be {}.", mechanisms.join(" or "));
+                cx.broker.node.note(cx.caller.refusal("sasl.mechanism", &text).advising(&remedy));
                 if error == ErrorCode::UnsupportedSaslMechanism {
                     cx.peer.close();
                 }

@@ -81,8 +81,14 @@ fn first_fault(
                 && !registry.admits(id, topic, side, Strategy::of_class(class))
             {
                 let subject = Strategy::of_class(class).subject(topic, side);
+                // An unknown id may be the first bytes of other data, and operators see this text.
+                let schema = if registry.has_id(id) {
+                    format!("the schema {id}")
+                } else {
+                    "an unknown schema id".to_owned()
+                };
                 return Err(Fault::Unknown(format!(
-                    "The {name} of record {index} has the schema {id}, which is no version of the subject {subject}."
+                    "The {name} of record {index} has {schema}, which is no version of the subject {subject}."
                 )));
             }
         }

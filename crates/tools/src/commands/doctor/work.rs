@@ -3,6 +3,7 @@
 use kalda_client::Admin;
 use kalda_extensions::calls::node::COORDINATOR_MEMORY;
 use kalda_extensions::jobs::{HOLD, JobStatus, State};
+use kalda_extensions::state::hold::QUEUE_PREFIX;
 use kalda_inspect::health::ClusterState;
 use kalda_inspect::transactions::{Open, search};
 
@@ -55,7 +56,11 @@ pub(super) async fn jobs(admin: &Admin, target: &Target) -> (Option<Vec<Finding>
         Ok(listed) => {
             let failed: Vec<_> =
                 listed.jobs.iter().filter(|job| job.state == State::Failed).map(finding).collect();
-            let holds = listed.jobs.iter().filter(|job| job.kind == HOLD);
+            // A queue's hold ends with the queue.
+            let holds = listed
+                .jobs
+                .iter()
+                .filter(|job| job.kind == HOLD && !job.id.starts_with(QUEUE_PREFIX));
             let notes = holds.map(|hold| hold_note(hold, target)).collect();
             ((listed.unable.is_empty() || !failed.is_empty()).then_some(failed), notes)
         }

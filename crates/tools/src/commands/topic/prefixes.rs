@@ -7,6 +7,7 @@ use kalda_client::admin::TopicDescription;
 use kalda_inspect::usage::Survey;
 
 use crate::commands::Request;
+use crate::commands::restore::INCOMPLETE;
 use crate::failure::{Failure, Outcome};
 use crate::options::Format;
 use crate::output::complain;
@@ -64,7 +65,7 @@ pub(super) fn print(request: &Request, topics: &[TopicDescription], survey: &Sur
     ];
     print_table(Format::of(&request.parsed)?, &header, &Vec::from_iter(rows))?;
     unknown.iter().for_each(|why| complain!("{why}"));
-    Ok(())
+    if unknown.is_empty() { Ok(()) } else { Err(Failure::Code(INCOMPLETE)) }
 }
 
 /// The first words of a name. Separators at its beginning belong to the first word.

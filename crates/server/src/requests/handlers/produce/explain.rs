@@ -23,7 +23,9 @@ pub(super) fn note(
             match (missing_replicas(broker, topic, index), message) {
                 (Some(why), _) => (why, remedy),
                 // The producer's retry succeeds, or the message says what it waits for.
-                (None, Some(message)) => (message, ""),
+                (None, Some(message)) => {
+                    (format!("{}. The producer retries", message.trim_end_matches('.')), "")
+                }
                 (None, None) => return,
             }
         }
@@ -74,7 +76,7 @@ fn remedy(error: ErrorCode) -> Option<(Kind, &'static str)> {
         ErrorCode::InvalidTxnState
         | ErrorCode::TransactionAbortable
         | ErrorCode::InvalidProducerIdMapping => {
-            "Its transaction has ended, or its transactional.id has expired. The producer must abort, or start again."
+            "Its transaction has ended, another producer has fenced it, or its transactional.id has expired. The producer must abort, or start again."
         }
         _ => return None,
     };
