@@ -43,6 +43,7 @@ class Case:
     preparation: str = FULL
 
 
+LARGE_ARRAY = "ARRAY(SELECT hashint4(generate_series(1, 3000)) % 30000)"
 DEFERRED = "id int PRIMARY KEY DEFERRABLE"
 SHIFTS = "UPDATE {0} SET id = id + 1; UPDATE {0} SET id = id - 3; UPDATE {0} SET id = 30 - id;"
 CASES = {
@@ -57,9 +58,7 @@ CASES = {
     "dropped_default": Case("ALTER TABLE {0} ADD y int DEFAULT 1; ALTER TABLE {0} ALTER y DROP DEFAULT;", differs="y"),
     "rounded_time": Case("ALTER TABLE {0} ALTER x TYPE timestamp(0);", "x timestamp", "'2026-03-01 12:00:00.7'", differs="x"),
     "rounded_number": Case("ALTER TABLE {0} ALTER x TYPE numeric(50, 2);", "x numeric(50, 10)", "1.2399", differs="x"),
-    "large_array": Case(
-        "UPDATE {0} SET v = 0;", "x smallint[]", "ARRAY(SELECT hashint4(generate_series(1, 3000)) % 30000)", differs="x", preparation=""
-    ),
+    "large_array": Case("UPDATE {0} SET v = 0;", "x smallint[]", LARGE_ARRAY, differs="x", preparation=""),
     "generated": Case("UPDATE {0} SET v = 1;", "x int, y int GENERATED ALWAYS AS (v * 2) STORED", differs="y", preparation=""),
     "renamed_value": Case("ALTER TYPE mood RENAME VALUE 'sad' TO 'blue';", "x mood", "'sad'", differs="x"),
     "two_dimensions": Case("UPDATE {0} SET x = '{{{{1,2}},{{3,4}}}}';", "x int[]", "NULL", differs="x", stays_different=True),
@@ -74,7 +73,8 @@ def topic_of(name: str) -> str:
 def traffic(name: str, chance: random.Random) -> str:
     """Changes some rows, and leaves most as they are."""
     updates = (f"UPDATE {name} SET v = {chance.randrange(99)} WHERE id = '{chance.randrange(ROWS)}';" for _ in range(8))
-    return f"{''.join(updates)} DELETE FROM {name} WHERE id = '{chance.randrange(ROWS)}'; UPDATE {name} SET v = 100 WHERE id < '3';"
+    deletion = f"DELETE FROM {name} WHERE id = '{chance.randrange(ROWS)}';"
+    return f"{''.join(updates)} {deletion} UPDATE {name} SET v = 100 WHERE id < '3';"
 
 
 class Shop:

@@ -1,12 +1,13 @@
 """Tables of the topics that people have, in the readers that they have."""
 import functools
 import json
+import socket
 import urllib.request
 
 from fixtures import cluster
 from fixtures.broker import free_ports
 from fixtures.check import Full, expect, expect_contains
-from fixtures.object_stores import seaweedfs
+from fixtures.object_stores import seaweedfs, serving
 from fixtures.slow_link import slow_link
 
 from .backups import Scene, call, servers, until
@@ -151,7 +152,35 @@ def spark_changes(scene: Scene) -> None:
         expect_rows(lake, "orders", "SELECT value, count(*) FROM t GROUP BY value", ["first 6", "second 1", "third 2"])
 
 
+def rebuilt_in_another_catalog(scene: Scene) -> None:
+    (port,) = free_ports(1)
+    uri = f"http://127.0.0.1:{port}"
+    lake = Lake(scene, 1, f"iceberg.catalog.uri={uri}", "iceberg.catalog.credential=kalda:s&t")
+
+    def send(kind: str, values: dict[int, object]) -> None:
+        schema = {"type": "struct", "fields": [{"field": "n", "type": kind}]}
+        records = [(key, json.dumps({"schema": schema, "payload": {"n": value}})) for key, value in values.items()]
+        write(scene, lake.nodes, "orders", records)
+        await_all(lake, "orders")
+
+    command = [*lake.java(), "Catalog", str(port), str(scene.directory / "down")]
+    catalog = serving(command, scene.folder("catalog"), lambda: socket.create_connection(("127.0.0.1", port)).close())
+    with catalog, cluster.running(lake.nodes):
+        lake.configure("create", "orders", "iceberg.mode=schema", "iceberg.rows=latest", "iceberg.commit.ms=100")
+        send("int32", {1: 1, 2: 2})
+        for value in ["early", "b"]:
+            lake.kalda("table", "rebuild", "orders")
+            send("string", {2: value})
+            expect_rows(lake, "orders", "SELECT n FROM t", ["1", "2"])
+        lake.kalda("table", "rebuild", "orders", "--finish")
+        lake.await_job("orders", "has applied all records of [0-9]+ s ago$")
+        send("string", {3: "c"})
+        expect_rows(lake, "orders", "SELECT n FROM t", ["b", "c"])
+        expect(lake.spark("rest", uri, "SELECT n FROM lake.kalda.orders") == ["b", "c"], "Spark finds other rows")
+
+
 CHECKS = {
+    "Java: a rebuild in another catalog replaces the rows and the type of a column": Full(rebuilt_in_another_catalog),
     "plain JSON: bad rows fail the job, and an inferred schema gives columns": Full(plain_json),
     "Java: new and old readers read floats, times, reserved names and deletions": Full(readers),
     "three nodes: 200 changes of leader beside a slow store pause no table": Full(leaders),

@@ -33,7 +33,7 @@ SETTINGS = [
     "replica.lag.time.max.ms=3000",
 ]
 PASSWORD = "secret-password"
-PROTOCOLS = {
+PROTOCOLS: dict[str, dict[str, Any]] = {
     "classic": {"session.timeout.ms": 6000, "heartbeat.interval.ms": 500, "max.poll.interval.ms": 6000},
     "consumer": {"group.protocol": "consumer", "max.poll.interval.ms": 6000},
 }

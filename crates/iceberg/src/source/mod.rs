@@ -167,6 +167,14 @@ impl<'a> Source<'a> {
 
     /// Checks the key of a record of a connector, and completes the head of a tombstone.
     pub(crate) fn on_record(&mut self, head: &mut Head<'_>) -> Result<()> {
+        self.check_key(head)?;
+        if head.record.value.is_none() {
+            Deleted::pass_on(&mut self.tails.deletes, head);
+        }
+        Ok(())
+    }
+
+    fn check_key(&mut self, head: &Head<'_>) -> Result<()> {
         let Some((key, json)) = head.record.key.as_ref().zip(head.key_json) else { return Ok(()) };
         if self.key_schema.as_ref().is_none_or(|known| !key.starts_with(known)) {
             let own = SelfDescribed::read(key);
@@ -182,13 +190,10 @@ impl<'a> Source<'a> {
                     own.map(|own| Bytes::copy_from_slice(&key[..own.end_of_schema()]));
             }
         }
-        if head.record.value.is_none() {
-            Deleted::pass_on(&mut self.tails.deletes, head);
-        }
         Ok(())
     }
 
-    /// The same for a record of an earlier turn, whose value has been read.
+    /// Completes the head of a record of an earlier turn, whose value has been read.
     pub(crate) fn on_earlier(&mut self, head: &mut Head<'_>) {
         if head.record.value.is_none() {
             Deleted::pass_on(&mut self.earlier_deletes, head);

@@ -135,7 +135,7 @@ impl Notation {
     }
 
     /// Whether a cell is the text of `--null-cell`.
-    pub(super) fn is_null(&self, cell: &str) -> bool {
+    pub(in crate::commands) fn is_null(&self, cell: &str) -> bool {
         self.null.as_deref().is_some_and(|null| null == cell.trim())
     }
 

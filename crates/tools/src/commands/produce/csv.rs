@@ -13,6 +13,8 @@ use crate::csv_file::{CsvFile, SEPARATORS};
 use crate::failure::{Failure, Outcome};
 use crate::options::Parsed;
 
+/// No text of a file has it.
+pub(in crate::commands) const BETWEEN_CELLS: char = '\0';
 const NAMES_LINE: &str = "If the names are in a later line, add --names-line with its number";
 const NO_NAMES: &str = "If the file has no names, add --columns NAME,NAME";
 
@@ -26,6 +28,8 @@ pub(in crate::commands) struct Csv {
     numbers: Vec<String>,
     notation: Notation,
     pub(super) schema: Option<Writer>,
+    /// Whether a row is its cells with a [`BETWEEN_CELLS`] before each, in place of JSON. The names then come first.
+    pub(in crate::commands) is_plain: bool,
 }
 
 /// What the first row tells about the others.
@@ -68,6 +72,7 @@ impl Csv {
             numbers: list("numbers"),
             notation: Notation::of(parsed)?,
             schema: None,
+            is_plain: false,
         })
     }
 
@@ -89,7 +94,18 @@ impl Csv {
         self.notation.may_group_with_points = separator != b',';
         let mut head = None;
         file.read(separator, |line, cells| {
+            let is_first = head.is_none();
             let content = cells.and_then(|cells| self.row(&mut head, &cells));
+            if let Some(Head { columns, .. }) = head.as_ref().filter(|_| is_first && self.is_plain)
+            {
+                let named = columns
+                    .iter()
+                    .filter(|column| column.slot.is_some() && !column.name.is_empty());
+                let names = String::from_iter(
+                    named.map(|column| format!("{BETWEEN_CELLS}{}", column.name)),
+                );
+                sink(Piece { line, content: Ok(names.into()) });
+            }
             content
                 .transpose()
                 .is_none_or(|content| sink(Piece { line, content: content.map(Into::into) }))
@@ -190,7 +206,7 @@ impl Csv {
                 .map(|(column, cell)| column.prefix.len() + cell.len() + 3)
                 .sum::<usize>(),
         );
-        object.push(b'{');
+        object.extend((!self.is_plain).then_some(b'{'));
         if let Some(column) = columns.iter().skip(cells.len()).find(|it| !it.name.is_empty()) {
             return Err(format!("it ends before the column {:?}", column.name));
         }
@@ -216,6 +232,11 @@ impl Csv {
                 ));
             };
             let Some(slot) = slot else { continue };
+            if self.is_plain {
+                object.push(BETWEEN_CELLS as u8);
+                object.extend_from_slice(cell.as_bytes());
+                continue;
+            }
             let start = object.len();
             object.extend((start > 1).then_some(b','));
             object.extend(prefix.as_bytes());
@@ -231,7 +252,7 @@ impl Csv {
                 object.truncate(start);
             }
         }
-        object.push(b'}');
+        object.extend((!self.is_plain).then_some(b'}'));
         Ok(object)
     }
 }

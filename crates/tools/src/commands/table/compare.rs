@@ -1,6 +1,5 @@
 //! `table compare`: reads a table and an export of its database side by side.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,14 +11,12 @@ use kalda_inspect::calls::{Question, ask_any};
 use kalda_json::{Json, Object};
 use kalda_moves::Repository;
 
-use super::exported::Reader;
+use super::export::Export;
 use super::join::{self, BYTES_MAX, Side};
 use super::report::Report;
 use super::values::{Stored, Tag, put};
 use crate::commands::args::{flag, json, number, operand, option};
-use crate::commands::produce::cells::Notation;
-use crate::commands::produce::csv::{Csv, spelling_among};
-use crate::commands::produce::input::{self, Block, Layout, Piece};
+use crate::commands::produce::csv::spelling_among;
 use crate::commands::{Command, Request};
 use crate::connect::block_on;
 use crate::failure::{Failure, Outcome};
@@ -57,6 +54,8 @@ pub(super) fn command() -> Command {
 pub(super) struct Column {
     /// As the export spells it.
     pub(super) name: String,
+    /// Among the columns of the export.
+    pub(super) position: usize,
     /// `None` if the table lacks it.
     pub(super) field: Option<Field>,
 }
@@ -69,22 +68,13 @@ pub(super) struct Columns {
     /// The table's columns with the key of each record, if a column of the key is only there.
     record_key: Vec<&'static str>,
     /// CSV does not tell the empty text from NULL.
-    is_empty_null: bool,
-}
-
-/// The rows of the file, as JSON objects.
-struct Export<'a> {
-    path: &'a str,
-    is_csv: bool,
-    blocks: tokio::sync::mpsc::Receiver<Block>,
-    pieces: std::vec::IntoIter<Piece>,
+    pub(super) is_empty_null: bool,
 }
 
 fn run(request: &Request) -> Outcome {
     let (parsed, topic) = (&request.parsed, request.name());
-    let (limit, reader) =
-        (parsed.number("limit")?.unwrap_or(LIMIT), Reader::new(Notation::of(parsed)?));
-    let mut export = Export::open(parsed, &request.words[1])?;
+    let limit = parsed.number("limit")?.unwrap_or(LIMIT);
+    let export = Export::open(parsed, &request.words[1])?;
     let (contents, job) = request.connected(async |client| {
         let (admin, question) = (
             client.admin(),
@@ -106,11 +96,11 @@ fn run(request: &Request) -> Outcome {
         Some(names) => Some(names.split(',').map(|name| name.trim().to_owned()).collect()),
         None => key_fields(&contents, &bucket)?,
     };
-    let names = export.names()?;
-    let columns = Columns::of(names, keys, &fields, export.is_csv && !parsed.has("null-cell"))?;
+    let columns =
+        Columns::of(&export.names, keys, &fields, export.is_csv && !parsed.has("null-cell"))?;
     let (table, exported) = std::thread::scope(|scope| {
         let table = scope.spawn(|| columns.read_table(&contents, bucket));
-        let exported = export.read(&columns, reader);
+        let exported = export.read(&columns);
         (table.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), exported)
     });
     let (table, (exported, flaws)) = (table?, exported?);
@@ -150,15 +140,16 @@ fn key_fields(contents: &Contents, bucket: &Arc<dyn Bucket>) -> Outcome<Option<V
 }
 
 impl Columns {
-    /// `names` is empty for an export without rows.
+    /// `names` is empty for an empty file.
     fn of(
-        names: Vec<String>,
+        names: &[String],
         keys: Option<Vec<String>>,
         fields: &[Field],
         is_empty_null: bool,
     ) -> Outcome<Self> {
         let keys = keys.unwrap_or_else(|| names.iter().take(1).cloned().collect());
-        let (mut rest, mut all) = (if names.is_empty() { keys.clone() } else { names }, Vec::new());
+        let (mut rest, mut all) =
+            (if names.is_empty() { keys.clone() } else { names.to_vec() }, Vec::new());
         for key in &keys {
             let own = spelling_among(key, rest.iter().map(String::as_str));
             let Some(at) = rest.iter().position(|name| name == own) else {
@@ -171,7 +162,11 @@ impl Columns {
         let column = |name: String| {
             let plain = name.replace('.', "_");
             let own = spelling_among(&plain, fields.iter().map(|field| &*field.name));
-            Column { field: fields.iter().find(|field| field.name == own).cloned(), name }
+            Column {
+                field: fields.iter().find(|field| field.name == own).cloned(),
+                position: names.iter().position(|own| *own == name).unwrap_or(0),
+                name,
+            }
         };
         let all = Vec::from_iter(all.into_iter().chain(rest).map(column));
         let mut record_key = vec![Contents::KEY, Contents::KEY_JSON];
@@ -236,124 +231,11 @@ fn put_record_key(name: &str, key: Option<&[u8]>, json: Option<&[u8]>, out: &mut
     }
 }
 
-impl<'a> Export<'a> {
-    fn open(parsed: &Parsed, path: &'a str) -> Outcome<Self> {
-        let is_json =
-            [".json", ".jsonl", ".ndjson"].iter().any(|end| path.to_lowercase().ends_with(end));
-        let is_csv = !is_json && !parsed.has("json-lines");
-        let csv = is_csv.then(|| Csv::of(parsed)).transpose()?;
-        let layout = Layout {
-            delimiter: b"\n".into(),
-            csv,
-            is_text: true,
-            encoding: input::encoding(parsed)?,
-        };
-        let blocks = layout.open(Some(path).filter(|path| *path != "-"))?;
-        Ok(Self { path, is_csv, blocks, pieces: Vec::new().into_iter() })
-    }
-
-    /// The line and the JSON of the next row, which stays the next one.
-    fn peek(&mut self) -> Outcome<Option<(u64, &str)>> {
-        loop {
-            match self.pieces.as_slice().first() {
-                Some(Piece { content: Ok(text), .. }) if text.trim_ascii().is_empty() => {
-                    drop(self.pieces.next())
-                }
-                Some(_) => break,
-                None => match self.blocks.blocking_recv() {
-                    Some(block) => {
-                        self.pieces = block
-                            .map_err(|error| crate::input::unreadable(self.path, &error))?
-                            .into_iter()
-                    }
-                    None => return Ok(None),
-                },
-            }
-        }
-        let Piece { line, content } = &self.pieces.as_slice()[0];
-        let text =
-            content.as_ref().map_err(String::clone).and_then(|text| crate::csv_file::text(text));
-        let advice = if self.is_csv && *line == 1 {
-            " If the file has JSON lines, add --json-lines."
-        } else {
-            ""
-        };
-        text.map(|text| Some((*line, text))).map_err(|why| {
-            Failure::Message(format!("Line {line} of {}: {why}.{advice}", self.path))
-        })
-    }
-
-    /// Passes the next row to `visit`, and keeps it.
-    fn with_next<T>(
-        &mut self,
-        visit: impl FnOnce(Object<'_>) -> Result<T, String>,
-    ) -> Outcome<Option<T>> {
-        let path = self.path;
-        let Some((line, text)) = self.peek()? else { return Ok(None) };
-        let tape = kalda_json::borrow(text).ok();
-        let row = tape
-            .as_ref()
-            .and_then(|tape| tape.root().as_object())
-            .ok_or_else(|| "it is not one JSON object".to_owned());
-        row.and_then(visit)
-            .map(Some)
-            .map_err(|why| Failure::Message(format!("Line {line} of {path}: {why}.")))
-    }
-
-    fn names(&mut self) -> Outcome<Vec<String>> {
-        Ok(self
-            .with_next(|row| Ok(row.properties().map(|(name, _)| name.to_owned()).collect()))?
-            .unwrap_or_default())
-    }
-
-    /// Also returns why a value did not fit, for each column that had such a value.
-    fn read(
-        mut self,
-        columns: &Columns,
-        mut reader: Reader,
-    ) -> Outcome<(Side, BTreeMap<usize, String>)> {
-        let (mut side, mut flaws, mut row) =
-            (Side::new(BYTES_MAX), BTreeMap::new(), [Vec::new(), Vec::new()]);
-        let mut convert = |object: Object<'_>| {
-            let (mut finder, mut used) = (object.finder(), 0);
-            row.iter_mut().for_each(Vec::clear);
-            for (at, column) in columns.all.iter().enumerate() {
-                let value = finder.get(&column.name).inspect(|_| used += 1);
-                let value = value
-                    .filter(|value| !(columns.is_empty_null && value.as_str() == Some("")))
-                    .unwrap_or(Json::Null);
-                let out = &mut row[usize::from(at >= columns.key_count)];
-                match value {
-                    // Keys must be equal in their bytes.
-                    Json::Number(number) if at < columns.key_count => {
-                        reader.put(column.kind(), Json::String(number.as_str()), out)
-                    }
-                    _ => reader.put(column.kind(), value, out),
-                }
-                if let Some(flaw) = reader.flaw.take() {
-                    flaws.entry(at).or_insert(flaw);
-                }
-            }
-            match used == object.properties().len() {
-                true => Ok(side.add(&row[0], &row[1])),
-                false => {
-                    Err("it has a column that the first row lacks. Export NULL as null".to_owned())
-                }
-            }
-        };
-        while let Some(added) = self.with_next(&mut convert)? {
-            added.map_err(|error| no_space(&error))?;
-            self.pieces.next();
-        }
-        Ok((side, flaws))
-    }
-}
-
 fn unreadable(contents: &Contents, error: &kalda_iceberg::Error) -> Failure {
     Failure::Message(format!("The table {} cannot be read: {error}.", contents.name))
 }
 
-fn no_space(error: &io::Error) -> Failure {
+pub(super) fn no_space(error: &io::Error) -> Failure {
     Failure::Message(format!(
         "The rows cannot wait in {}: {error}. TMPDIR names another directory.",
         spool::directory().display()

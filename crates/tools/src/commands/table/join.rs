@@ -78,10 +78,9 @@ pub(super) struct Findings {
 
 impl<'a> Row<'a> {
     fn write(self, out: &mut Vec<u8>) {
-        out.extend(self.hash.to_be_bytes());
-        out.extend(
-            [self.key, self.rest].map(|part| (part.len() as u32).to_be_bytes()).as_flattened(),
-        );
+        out.extend_from_slice(&self.hash.to_be_bytes());
+        out.extend_from_slice(&(self.key.len() as u32).to_be_bytes());
+        out.extend_from_slice(&(self.rest.len() as u32).to_be_bytes());
         out.extend_from_slice(self.key);
         out.extend_from_slice(self.rest);
     }

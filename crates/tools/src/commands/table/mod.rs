@@ -1,10 +1,11 @@
 //! `kalda table`, which Kafka does not have: compares an Iceberg table with its database, and rebuilds it.
 
 mod compare;
-mod exported;
+mod export;
 mod join;
 mod report;
 mod spellings;
+mod typing;
 mod values;
 
 use kalda_env::{Clock as _, SystemClock};

@@ -125,10 +125,11 @@ impl Report<'_> {
         let is_compared = |field: &Field| {
             self.columns.all.iter().any(|column| column.field.as_ref() == Some(field))
         };
-        let own = self
-            .fields
-            .iter()
-            .filter(|field| !field.name.starts_with("_kafka_") && !is_compared(field));
+        let own = self.fields.iter().filter(|field| {
+            !field.name.starts_with("_kafka_")
+                && field.name != "_other_properties"
+                && !is_compared(field)
+        });
         own.map(|field| &*field.name).collect()
     }
 

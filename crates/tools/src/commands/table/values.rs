@@ -40,9 +40,10 @@ pub(super) struct Stored<'a> {
     pub(super) bytes: &'a [u8],
 }
 
+#[inline]
 pub(super) fn put(tag: Tag, bytes: &[u8], out: &mut Vec<u8>) {
-    out.push(tag as u8);
-    out.extend((bytes.len() as u32).to_be_bytes());
+    let [first, second, third, last] = (bytes.len() as u32).to_be_bytes();
+    out.extend_from_slice(&[tag as u8, first, second, third, last]);
     out.extend_from_slice(bytes);
 }
 

@@ -12,7 +12,7 @@ const OTHER_TYPE: &str = "has another type than the column";
 
 /// Reads the values of one export.
 pub(super) struct Reader {
-    notation: Notation,
+    pub(super) notation: Notation,
     /// Why the last value that did not fit its type has not.
     pub(super) flaw: Option<String>,
 }
