@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use kalda_client::Client;
-use kalda_extensions::tables::{Rebuild, Rows};
+use kalda_extensions::tables::{Errors, Rebuild, Rows};
 use kalda_model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -19,7 +19,7 @@ use crate::source::{self, Source};
 use crate::state::{self, BAD_ROWS, DIVERGED, FIRST_COMPACTED, FIRST_ENDS, Position, Positions};
 use crate::state::{REBUILDING, SHAPE, SHAPED_POSITIONS};
 use crate::warehouse::Table;
-use crate::{Result, Wish, creation, reading};
+use crate::{Result, Wish, creation, pause, reading};
 
 /// The property with the [`State`].
 const STATE: &str = "kalda.rebuild";
@@ -79,10 +79,13 @@ impl Marks {
             (self.first_ms.max(other.first_ms), self.last_ms.max(other.last_ms));
     }
 
-    /// A snapshot that began before the rebuild lacks its first row. An only row is marked as the last one.
+    /// Whether a snapshot has ended that began before the rebuild. An only row is marked as the last one.
+    fn lack_the_first(self) -> bool {
+        self.last_ms.is_some() && self.first_ms.is_none() && self.rows > 1
+    }
+
     fn are_whole(self) -> bool {
-        self.last_ms.is_some()
-            && self.first_ms.map_or(self.rows == 1, |_| self.first_ms <= self.last_ms)
+        self.last_ms.is_some() && self.first_ms <= self.last_ms && !self.lack_the_first()
     }
 }
 
@@ -150,6 +153,16 @@ impl Table<'_> {
         let State { id, running: Some(running) } = self.json(STATE)? else { return Ok(()) };
         let is_silent = self.warehouse.now_ms() - running.marked_ms >= SILENCE_MS;
         let is_declared = wish.settings.rebuild.as_ref().is_some_and(|wanted| wanted.is_whole);
+        if running.marks.lack_the_first() && wish.settings.errors != Errors::Continue {
+            // The first row may still be on its way.
+            if !is_silent {
+                return Ok(());
+            }
+            return pause(format!(
+                "the rebuild has missed the first rows of the snapshot. Run `kalda table rebuild {} --since TIME` with a time before that snapshot",
+                wish.topic
+            ));
+        }
         if !(is_declared || running.marks.are_whole() && is_silent) {
             return Ok(());
         }

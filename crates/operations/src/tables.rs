@@ -3,7 +3,11 @@
 use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
 use kalda_extensions::state::change::command;
-use kalda_extensions::tables::{self, ENVELOPE, MODE, Mode, Name, REBUILD, ROWS, TABLE};
+use kalda_extensions::tables::{
+    self, ENVELOPE, MODE, Mode, Name, REBUILD, ROWS, TABLE, VERSION_QUERY,
+};
+use kalda_inspect::calls::{Question, ask_any};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -55,8 +59,11 @@ impl Rebuild {
     async fn table(&self, admin: &Admin) -> Result<(Name, Option<tables::Rebuild>, bool)> {
         let topic = &self.topic.name;
         let all = admin.describe_configs(&ConfigResource::topic(topic)).await?;
-        let value = |name: &str| Some(all.iter().find(|entry| entry.name == name)?.value.as_deref()?.trim());
-        let Some(table) = value(MODE).and_then(Mode::parse).and(Name::of(topic, value(TABLE))) else {
+        let value = |name: &str| {
+            Some(all.iter().find(|entry| entry.name == name)?.value.as_deref()?.trim())
+        };
+        let Some(table) = value(MODE).and_then(Mode::parse).and(Name::of(topic, value(TABLE)))
+        else {
             return refuse(format!("No table is being written for {topic}."));
         };
         if value(ROWS) != Some("latest") {
@@ -64,7 +71,18 @@ impl Rebuild {
                 "Only a table with {ROWS}=latest can be rebuilt. To convert the records of {topic} again, set {TABLE} to a new name."
             ));
         }
-        Ok((table, value(REBUILD).and_then(tables::Rebuild::parse), value(ENVELOPE) == Some("debezium")))
+        // The table can belong to an earlier topic of this name. Only a user with `Read` learns that.
+        let version = Question::<std::result::Result<IgnoredAny, String>>::new(format!(
+            "{VERSION_QUERY}{topic}"
+        ));
+        if let Ok(Some(Err(why))) = ask_any(admin, &version).await {
+            return refuse(format!("{why}."));
+        }
+        Ok((
+            table,
+            value(REBUILD).and_then(tables::Rebuild::parse),
+            value(ENVELOPE) == Some("debezium"),
+        ))
     }
 }
 

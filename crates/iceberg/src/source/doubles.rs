@@ -23,8 +23,8 @@ pub(super) struct Transaction {
     /// The rows that it has created in this turn.
     #[serde(skip)]
     created: BTreeMap<Box<[u8]>, Created>,
-    /// Those of earlier turns that have replaced another row, by the hash of their key.
-    doubles: BTreeMap<u64, Image>,
+    /// Those of earlier turns that have replaced another row, with their positions, by the hash of their key.
+    doubles: BTreeMap<u64, (Image, Option<i64>)>,
     /// Whether there were more of them.
     has_more: bool,
 }
@@ -111,6 +111,10 @@ impl Transaction {
         creation: Creation,
         table: Indexed<'_>,
     ) -> Result<Verdict> {
+        let is_third = |(_, position): &(Image, Option<i64>)| *position < creation.position;
+        if self.has_more || self.doubles.get(&hash(key)).is_some_and(is_third) {
+            return Ok(Verdict::Doubt);
+        }
         if let Some(known) = self.created.get_mut(key) {
             if creation.position <= known.creation.position {
                 known.row = row;
@@ -137,9 +141,9 @@ impl Transaction {
         after: Option<Image>,
         table: Indexed<'_>,
     ) -> Result<Verdict> {
-        let of_earlier_turn = self.doubles.get(&hash(key)).map(|row| Created {
-            row: *row,
-            creation: Creation { position: None, is_move: false, earlier: None },
+        let of_earlier_turn = self.doubles.get(&hash(key)).map(|&(row, position)| Created {
+            row,
+            creation: Creation { position, is_move: false, earlier: None },
             other: Some(Other::Lost),
         });
         let Some(mut created) = self.created.get(key).copied().or(of_earlier_turn) else {
@@ -183,9 +187,10 @@ impl Transaction {
         for (key, created) in
             all.iter().filter(|(_, it)| it.other.is_some_and(|other| other != Other::Absent))
         {
-            match self.doubles.len() < DOUBLES_MAX {
-                true => drop(self.doubles.insert(hash(key), created.row)),
-                false => self.has_more = true,
+            if self.doubles.len() < DOUBLES_MAX {
+                self.doubles.insert(hash(key), (created.row, created.creation.position));
+            } else {
+                self.has_more = true;
             }
         }
         Ok(!self.doubles.is_empty() || self.has_more)

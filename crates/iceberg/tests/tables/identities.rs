@@ -229,6 +229,20 @@ async fn shifted_keys_give_the_rows_of_the_database_wherever_commits_and_repetit
 }
 
 #[tokio::test]
+async fn a_third_row_with_one_key_pauses_the_table_also_at_the_next_attempt() {
+    let scene = of_debezium().await;
+    let mut database = Database { rows: Vec::new(), events: Vec::new(), transaction: 1 };
+    (1..=3).for_each(|value| database.log("c", None, Some((0, Some(value)))));
+    [1, 3].into_iter().for_each(|value| database.log("d", Some((0, Some(value))), None));
+    for event in database.events {
+        scene.send(event).await;
+    }
+    for _ in 0..2 {
+        assert!(scene.pause().await.contains("offset 2 of partition 0: several rows had this key"));
+    }
+}
+
+#[tokio::test]
 async fn a_delete_whose_before_has_only_the_key_removes_the_row_of_its_transaction() {
     let scene = of_debezium().await;
     let source = |lsn| json!({"lsn": lsn, "txId": 1});

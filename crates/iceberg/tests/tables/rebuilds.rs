@@ -47,7 +47,12 @@ async fn the_new_rows_come_at_once_with_their_own_types_whatever_fails() {
     for (id, mark) in [(2, "true"), (3, "last")] {
         scene.send(read(id, "early", mark).timestamp(1)).await;
     }
-    assert_eq!(after_turns(&scene).await, ["1=1 2=2"; 2]);
+    scene.turn().await.unwrap();
+    scene.clock.advance(5_000);
+    for wish in ["1:3,0:whole", "1:3,0"] {
+        scene.wish.settings.rebuild = Rebuild::parse(wish);
+        assert!(scene.pause().await.contains("has missed the first rows of the snapshot"));
+    }
     scene.send(read(2, "b", "first_in_data_collection").timestamp(2)).await;
     assert_eq!(after_turns(&scene).await, ["1=1 2=2"; 2]);
     scene.send(read(3, "c", "last").timestamp(3).partition(1)).await;

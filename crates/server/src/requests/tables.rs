@@ -227,7 +227,9 @@ pub(super) async fn contents(broker: &Broker, topic: &str) -> Result<Contents, S
         tracing::warn!("the table of {topic} cannot be loaded: {error}");
         format!("The table cannot be loaded. The log of broker {} says why", broker.node.id)
     });
-    found?.ok_or_else(|| format!("{topic} has no table. Its setting {MODE} writes one"))
+    found?.ok_or_else(|| {
+        format!("{topic} has no table of its own. With {MODE}, `kalda jobs` says why")
+    })
 }
 
 /// The state of an erasure in the tables of a topic, if the store has any. They stay after `iceberg.mode=off`.

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use kalda_iceberg::Type;
 use kalda_json::{Json, Tape};
 
 use super::compare::{Columns, no_space};
 use super::join::{BYTES_MAX, Side};
 use super::typing::Reader;
+use super::values::{Tag, put};
 use crate::commands::produce::cells::Notation;
 use crate::commands::produce::csv::{BETWEEN_CELLS, Csv};
 use crate::commands::produce::input::{self, Block, Layout, Piece};
@@ -14,7 +16,7 @@ use crate::failure::{Failure, Outcome};
 use crate::input::unreadable;
 use crate::options::Parsed;
 
-const NO_OBJECT: &str = "it is not one JSON object";
+const NO_OBJECT: &str = "it is not one JSON object. JSON lines have no array around them, no bare NaN or Infinity, and no escapes of COPY; CSV can have all values";
 
 /// A file whose columns are known.
 pub(super) struct Export<'a> {
@@ -86,6 +88,11 @@ impl<'a> Export<'a> {
                     // Keys must be equal in their bytes.
                     Json::Number(number) if at < columns.key_count => {
                         self.reader.put(column.kind(), Json::String(number.as_str()), out)
+                    }
+                    Json::String("\\x")
+                        if columns.is_empty_null && *column.kind() == Type::Bytes =>
+                    {
+                        put(Tag::Null, &[], out)
                     }
                     value => self.reader.put(column.kind(), value, out),
                 }

@@ -26,6 +26,8 @@ impl Reader {
     pub(super) fn put(&mut self, kind: &Type, value: Json<'_>, out: &mut Vec<u8>) {
         if let Err(why) = self.put_fitting(kind, value, out) {
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            // Only `produce` has the option that the rest names.
+            let why = why.split(". If the number is").next().unwrap_or_default();
             self.flaw = Some(format!("{:?} {why}", format!("{text:.60}")));
             put(Tag::Unfit, text.as_bytes(), out);
         }

@@ -130,7 +130,11 @@ pub(super) fn are_equal(stored: &[u8], exported: &[u8]) -> bool {
         ((Tag::Bytes, own @ [b'{' | b'[', ..]), (Tag::Bytes, other)) => is_same_json(own, other),
         // Debezium drops the last zeros of a `numeric` without a scale, which the table has as text.
         ((Tag::Bytes, own), (Tag::Bytes, other @ [.., b'0'])) => {
-            other.contains(&b'.') && other.starts_with(own) && is_same_json(own, other)
+            let is_stripped = !(own.contains(&b'.') && own.ends_with(b"0"));
+            is_stripped
+                && other.contains(&b'.')
+                && other.starts_with(own)
+                && is_same_json(own, other)
         }
         ((Tag::Parts, own), (Tag::Parts, other)) => {
             split(own).count() == split(other).count()
