@@ -22,6 +22,8 @@ ISOLATED = ["unshare", "--user", "--map-root-user", "--net", "--pid", "--fork", 
 VARIABLE = [
     (re.compile(r"\b[A-Za-z0-9_-]{22}\b"), "ID"),
     (re.compile(r"\bprocess \d+"), "process PID"),
+    (re.compile(r"\b\d{4}-\d\d-\d\dT[\d:]{8}Z"), "TIME"),
+    (re.compile(r"\brebalanced in [\d.]+ m?s"), "rebalanced in TIME"),
     (re.compile(r"/\S+/(?=kalda-(secure|data)/)"), "DIRECTORY/"),
     (re.compile(r"\bCreated \d+ links"), "Created N links"),
     (re.compile(r"\b(CreateTime|crc|size|producerId): \d+"), r"\1: N"),
