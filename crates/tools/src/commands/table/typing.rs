@@ -131,6 +131,11 @@ fn put_plain(kind: &Type, text: &str, out: &mut Vec<u8>) -> Option<()> {
         Type::Timestamp | Type::LocalTimestamp => {
             put_integer(spellings::moment(text, *kind == Type::Timestamp)?, out)
         }
+        // MySQL's `bit(1)`.
+        Type::Boolean if text.starts_with("base64:") => {
+            let [bit @ (0 | 1)] = spellings::bytes(text)[..] else { return None };
+            put_integer(bit.into(), out);
+        }
         Type::Boolean => put_integer(
             (["f", "t", "false", "true"].iter().position(|it| *it == text)? % 2) as i64,
             out,
