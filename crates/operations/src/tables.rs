@@ -100,7 +100,7 @@ impl Steps for Rebuild {
                 let all = positions(&admin, &partitions, since).await?;
                 let offsets =
                     all.into_values().map(|at| at.of(since, None).unwrap_or(at.start)).collect();
-                preview.effect(["Began", "begin"], what, data);
+                preview.effect(["Requested", "request"], what, data);
                 preview.undo.push(command(
                     "table rebuild",
                     &[name],
@@ -123,7 +123,7 @@ impl Steps for Rebuild {
                     .zip(last.offsets.iter().chain(std::iter::repeat(&0)))
                     .map(|(at, first)| at.end - first)
                     .sum();
-                preview.effect(["Finished", "finish"], what, data);
+                preview.effect(["Requested", "request"], format!("the end of {what}"), data);
                 let loss = "This replaces all rows of the table";
                 match count {
                     // The operator has probably forgotten the snapshot.

@@ -14,7 +14,7 @@ use crate::classic::{ClassicGroup, GroupState};
 use crate::consumer::ConsumerState;
 use crate::shard::GroupShard;
 
-/// Who has which partition or task.
+/// The member that owns each partition or task.
 #[derive(Debug, Default)]
 pub(super) struct Owners {
     /// A hash of each owner with its partition, sorted.

@@ -1,4 +1,4 @@
-//! Explains the errors that keep a member out of its group until somebody changes its settings.
+//! Explains the errors that keep a member out of its group until its settings change.
 
 use kalda_extensions::events::{Actor, Event, Kind, Subject, short, some_of};
 use kalda_protocol::ErrorCode;

@@ -63,7 +63,7 @@ pub enum Kind {
     Other,
 }
 
-/// What an event is about. Whoever may describe that may see the event.
+/// What an event is about. A user needs `Describe` on the subject to see the event.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Subject {
