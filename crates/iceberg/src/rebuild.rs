@@ -163,6 +163,11 @@ impl Table<'_> {
                 wish.topic
             ));
         }
+        // The snapshot has begun, and will mark its end.
+        let is_under_way = running.marks.first_ms > running.marks.last_ms;
+        if is_under_way && wish.settings.errors != Errors::Continue {
+            return Ok(());
+        }
         if !(is_declared || running.marks.are_whole() && is_silent) {
             return Ok(());
         }

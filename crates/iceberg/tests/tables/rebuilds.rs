@@ -54,7 +54,10 @@ async fn the_new_rows_come_at_once_with_their_own_types_whatever_fails() {
         assert!(scene.pause().await.contains("has missed the first rows of the snapshot"));
     }
     scene.send(read(2, "b", "first_in_data_collection").timestamp(2)).await;
-    assert_eq!(after_turns(&scene).await, ["1=1 2=2"; 2]);
+    for wish in ["1:3,0:whole", "1:3,0"] {
+        scene.wish.settings.rebuild = Rebuild::parse(wish);
+        assert_eq!(after_turns(&scene).await, ["1=1 2=2"; 2], "{wish}");
+    }
     scene.send(read(3, "c", "last").timestamp(3).partition(1)).await;
     let before = scene.bucket.clone();
     scene.copy(&before).await;
